@@ -229,7 +229,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.share_member_heartbeat, pgcursus_internal.share_member_acquire, pgcursus_internal.share_member_acknowledge, pgcursus_internal.describe_share_groups,
   pgcursus_internal.queue_offsets, pgcursus_internal.alter_queue_offsets, pgcursus_internal.nack_record, pgcursus_internal.set_group_configs, pgcursus_internal.list_group_configs,
-  pgcursus_internal.share_member_release, pgcursus_internal.fetch_redriven_records,
+  pgcursus_internal.share_member_release, pgcursus_internal.fetch_job_copies,
   pgcursus_internal.queue_worker_acquire, pgcursus_internal.queue_worker_settle
 '),
 ('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.jobs, pgcursus.queue_backlogs, pgcursus.queue_configs'),

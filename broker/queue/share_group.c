@@ -38,7 +38,7 @@
 static CONTROL_STATEMENT(
     acquire_statement,
     .base.sql =
-        "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms, is_redriven,"
+        "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms, has_copy,"
         " lease_ms::int FROM pgcursus_internal.share_member_acquire($1, $2, $3, $4, $5, $6, $7, $8)"
         " ORDER BY 1, 2, 4",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8_ARRAY, DB_INT4_ARRAY, DB_INT4, DB_INT8, DB_BOOL,
@@ -49,7 +49,7 @@ static CONTROL_STATEMENT(
 static CONTROL_STATEMENT(
     worker_acquire_statement,
     .base.sql =
-        "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms, is_redriven,"
+        "SELECT log_id, partition, delivery_count, first_offset, last_offset, wait_ms, has_copy,"
         " lease_ms::int, group_id"
         " FROM pgcursus_internal.queue_worker_acquire($1, $2, $3, $4, $5, $6, $7, $8, $9)"
         " ORDER BY 1, 2, 4",
@@ -64,25 +64,25 @@ enum acquire_column {
   ACQUIRE_FIRST,
   ACQUIRE_LAST,
   ACQUIRE_WAIT_MS,
-  ACQUIRE_IS_REDRIVEN,
+  ACQUIRE_HAS_COPY,
   ACQUIRE_LEASE_MS,
   ACQUIRE_GROUP_ID, /* only from worker_acquire_statement */
 };
 
 static CONTROL_STATEMENT(
-    redriven_statement,
+    copies_statement,
     .base.sql =
         "SELECT record_count, end_offset, offset_deltas, payloads, keys, timestamps,"
         " NULL, NULL, NULL, event_types, schema_versions, aggregate_versions, metadata,"
         " event_ids, payload_digests, headers"
-        " FROM pgcursus_internal.fetch_redriven_records($1, $2, $3, $4, $5)",
+        " FROM pgcursus_internal.fetch_job_copies($1, $2, $3, $4, $5)",
     .base.types = {DB_TEXT, DB_INT8, DB_INT4, DB_INT8, DB_INT8},
     .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
-enum redriven_column {
-  REDRIVEN_RECORD_COUNT,
-  REDRIVEN_END_OFFSET,
-  REDRIVEN_OFFSET_DELTAS,
-  REDRIVEN_FIRST_ARRAY, /* the columns of enum column follow, in that order */
+enum copy_column {
+  COPY_RECORD_COUNT,
+  COPY_END_OFFSET,
+  COPY_OFFSET_DELTAS,
+  COPY_FIRST_ARRAY, /* the columns of enum column follow, in that order */
 };
 
 static CONTROL_STATEMENT(
@@ -341,7 +341,7 @@ static void acquire_on_read(struct read_request *read, const struct read_result 
   acquire_read(acquire);
 }
 
-static void acquire_on_redriven(struct request *request, const struct control_result *result) {
+static void acquire_on_copies(struct request *request, const struct control_result *result) {
   struct share_acquire *acquire = request->state;
   if (result->status != CONTROL_OK) {
     acquire_fail_reading(acquire, result);
@@ -350,23 +350,22 @@ static void acquire_on_redriven(struct request *request, const struct control_re
   const PGresult *rows = result->rows;
   struct share_range *range = &acquire->ranges[acquire->current++];
   if (PQntuples(rows) > 0) {
-    struct log_batch source = {
-        .log_id = range->log_id,
-        .partition = range->partition,
-        .base_offset = range->first_offset,
-        .last_offset = range->last_offset,
-        .record_count = (uint32_t)db_get_int4(rows, 0, REDRIVEN_RECORD_COUNT),
-        .kind = BATCH_DATA,
-        .appended_at = clock_wall_us(),
-        .offset_deltas = db_get_bytes(rows, 0, REDRIVEN_OFFSET_DELTAS)};
+    struct log_batch source = {.log_id = range->log_id,
+                               .partition = range->partition,
+                               .base_offset = range->first_offset,
+                               .last_offset = range->last_offset,
+                               .record_count = (uint32_t)db_get_int4(rows, 0, COPY_RECORD_COUNT),
+                               .kind = BATCH_DATA,
+                               .appended_at = clock_wall_us(),
+                               .offset_deltas = db_get_bytes(rows, 0, COPY_OFFSET_DELTAS)};
     for (int i = 0; i < COLUMN_COUNT; i++) {
-      source.columns[i] = db_get_bytes(rows, 0, REDRIVEN_FIRST_ARRAY + i);
+      source.columns[i] = db_get_bytes(rows, 0, COPY_FIRST_ARRAY + i);
     }
     struct log_batch *batch = log_batch_copy(&source);
     if (batch) visible_add(&range->records, batch, range->first_offset, true);
     acquire_charge(acquire, range->records.bytes);
     log_batch_release(batch);
-    range->end_offset = db_get_int8(rows, 0, REDRIVEN_END_OFFSET);
+    range->end_offset = db_get_int8(rows, 0, COPY_END_OFFSET);
   }
   acquire_read(acquire);
 }
@@ -374,7 +373,7 @@ static void acquire_on_redriven(struct request *request, const struct control_re
 /* Takes the records of a range from the last batch of the previous one, if that has all of them.
  * Otherwise each range would read and hold its own copy of a batch that is not cached. */
 static bool range_reuse_batch(struct share_range *range, const struct share_range *previous) {
-  if (range->is_redriven || previous->records.part_count == 0) return false;
+  if (range->has_copy || previous->records.part_count == 0) return false;
   struct log_batch *batch = previous->records.parts[previous->records.part_count - 1].batch;
   if (previous->log_id != range->log_id || previous->partition != range->partition ||
       batch->last_offset < range->last_offset) {
@@ -400,12 +399,12 @@ static void acquire_read(struct share_acquire *acquire) {
     return;
   }
   const struct share_range *range = &acquire->ranges[acquire->current];
-  if (range->is_redriven) {
-    request_query(acquire->base.request, &redriven_statement,
+  if (range->has_copy) {
+    request_query(acquire->base.request, &copies_statement,
                   DB_VALUES(db_text(acquire->base.group), db_number(range->log_id),
                             db_number(range->partition), db_number(range->first_offset),
                             db_number(range->last_offset)),
-                  acquire_on_redriven);
+                  acquire_on_copies);
     return;
   }
   int64_t offset =
@@ -466,7 +465,7 @@ static void acquire_on_result(struct request *request, const struct control_resu
         (struct share_range){.log_id = db_get_int8(rows, row, ACQUIRE_LOG),
                              .partition = db_get_int4(rows, row, ACQUIRE_PARTITION),
                              .delivery_count = db_get_int4(rows, row, ACQUIRE_DELIVERY_COUNT),
-                             .is_redriven = db_get_bool(rows, row, ACQUIRE_IS_REDRIVEN),
+                             .has_copy = db_get_bool(rows, row, ACQUIRE_HAS_COPY),
                              .first_offset = db_get_int8(rows, row, ACQUIRE_FIRST),
                              .last_offset = db_get_int8(rows, row, ACQUIRE_LAST)};
   }

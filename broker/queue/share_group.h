@@ -42,7 +42,7 @@ struct share_range {
   int64_t log_id;
   int32_t partition;
   int32_t delivery_count; /* 1 on first delivery */
-  bool is_redriven;       /* dead letters that were returned to the group; not read from the log */
+  bool has_copy;          /* redriven or kept jobs, which are not read from the log */
   int64_t first_offset, last_offset;
   int64_t end_offset;     /* the last stable offset, with needs_end_offsets */
   struct visible records; /* may extend beyond last_offset */

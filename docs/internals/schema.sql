@@ -678,6 +678,8 @@ CREATE TABLE disk_budget (
   borrowed_bytes bigint NOT NULL DEFAULT 0,
   -- When disk_reserve was last released.
   released_at timestamp with time zone,
+  -- The size that disk_reserve gets when it is created or refreshed.
+  reserve_bytes bigint NOT NULL DEFAULT 0,
   CONSTRAINT disk_budget_pkey PRIMARY KEY (is_only),
   CONSTRAINT disk_budget_is_only_check CHECK (is_only)
 ) WITH (vacuum_truncate=off);
@@ -975,6 +977,34 @@ CREATE TABLE housekeeping_settings (
   CONSTRAINT housekeeping_settings_is_only_check CHECK (is_only)
 );
 
+-- The copies from which a queue delivers jobs under their original offsets, until they are settled: dead letters
+-- that redrive() has returned, and jobs that keep_jobs() has moved out of the way of retention.
+CREATE TABLE job_copies (
+  log_id bigint NOT NULL,
+  partition integer NOT NULL,
+  group_id bigint NOT NULL,
+  record_offset bigint NOT NULL,
+  -- Log ID of the dead-letter topic. NULL for a kept job.
+  letter_log_id bigint,
+  -- Offset in the dead-letter topic. NULL for a kept job.
+  letter_offset bigint,
+  unix_ms bigint NOT NULL,
+  byte_count integer NOT NULL,
+  key bytea,
+  payload bytea,
+  event_type text,
+  metadata text,
+  headers bytea,
+  schema_version bigint,
+  aggregate_version bigint,
+  event_id text,
+  payload_digest text,
+  job_id bigint,
+  -- When the job was redriven, or since when a cleanup was due for it.
+  copied_at timestamp with time zone NOT NULL DEFAULT now(),
+  CONSTRAINT job_copies_pkey PRIMARY KEY (log_id, partition, group_id, record_offset)
+);
+
 -- The jobs that a queue has dead-lettered or cancelled. Other settled jobs need no row.
 CREATE TABLE job_outcomes (
   -- Log ID.
@@ -1127,11 +1157,13 @@ CREATE UNLOGGED TABLE log_epoch_marker (
   table_oid oid NOT NULL DEFAULT 'log_epoch_marker'::regclass,
   -- Expected xmin of the row.
   written_by xid NOT NULL DEFAULT pg_current_xact_id()::xid,
+  -- Start of the server that wrote the row. A copy of a stopped server's files differs in nothing else.
+  server_started_at timestamp with time zone NOT NULL DEFAULT pg_postmaster_start_time(),
   CONSTRAINT log_epoch_marker_pkey PRIMARY KEY (table_oid)
 );
 
--- Log epochs: periods without a crash, failover or restore, in which no log lost records. The leader epoch of a
--- partition (KIP-101) is the current log epoch plus partition_states.leader_epoch. See begin_log_epoch().
+-- Log epochs: periods without a restart, failover or restore, in which no log lost records. The leader epoch of
+-- a partition (KIP-101) is the current log epoch plus partition_states.leader_epoch. See begin_log_epoch().
 CREATE TABLE log_epochs (
   -- The greatest is the current one.
   epoch integer NOT NULL,
@@ -1631,8 +1663,8 @@ CREATE TABLE queue_deliveries (
   -- The records are not delivered again. They wait for the dead-letter topic to be created, or for the lease that
   -- isolate() has marked to end.
   is_rejected boolean NOT NULL DEFAULT false,
-  -- The records are in redriven_records.
-  is_redriven boolean NOT NULL DEFAULT false,
+  -- The records are in job_copies.
+  has_copy boolean NOT NULL DEFAULT false,
   -- The last error that a worker reported.
   last_error text,
   -- The records were acquired at read_uncommitted, so their transaction may be open or aborted.
@@ -1880,50 +1912,6 @@ CREATE TABLE redrive_progress (
   CONSTRAINT redrive_progress_pkey PRIMARY KEY (log_id, group_name)
 );
 
--- The copies from which a queue delivers jobs under their original offsets, until they are settled: dead letters
--- that redrive() has returned, and jobs that keep_jobs() has moved out of the way of retention.
-CREATE TABLE redriven_records (
-  -- Log ID of the source topic.
-  log_id bigint NOT NULL,
-  -- Source partition.
-  partition integer NOT NULL,
-  -- See group_definitions.
-  group_id bigint NOT NULL,
-  -- Source offset.
-  record_offset bigint NOT NULL,
-  -- Log ID of the dead-letter topic. NULL for a kept job.
-  letter_log_id bigint,
-  -- Offset in the dead-letter topic. NULL for a kept job.
-  letter_offset bigint,
-  -- Record timestamp in Unix milliseconds.
-  unix_ms bigint NOT NULL,
-  -- Size of the payload and key.
-  byte_count integer NOT NULL,
-  -- Record key.
-  key bytea,
-  -- Record value.
-  payload bytea,
-  -- Event type.
-  event_type text,
-  -- Event metadata.
-  metadata text,
-  -- Encoded as in record_batches.
-  headers bytea,
-  -- Event schema version.
-  schema_version bigint,
-  -- Version within the event stream.
-  aggregate_version bigint,
-  -- Event ID.
-  event_id text,
-  -- Payload digest.
-  payload_digest text,
-  -- See job_id_at().
-  job_id bigint,
-  -- When the job was redriven, or since when a cleanup was due for it.
-  copied_at timestamp with time zone NOT NULL DEFAULT now(),
-  CONSTRAINT redriven_records_pkey PRIMARY KEY (log_id, partition, group_id, record_offset)
-);
-
 -- Every object that this database may have written to the store, and has not deleted.
 CREATE TABLE remote_objects (
   -- Relative to the store's prefix.
@@ -2125,8 +2113,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_93 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_93)
+  version_94 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_94)
 );
 
 -- Applied migrations. The greatest version is the schema version.

@@ -572,6 +572,7 @@ class Storage(stateful.RuleBasedStateMachine):
     def database_agrees_with_the_model(self):
         self.counts["operations"] += 1
         invariants.check(self.connection)
+        self.connection.execute("SELECT pgcursus_internal.check_restored_records()")  # a backup would pass
         for log in self.changed:
             self.serial += 1
             chooser = random.Random(self.serial)

@@ -140,8 +140,8 @@ $$;
 -- Example:   SELECT pgcursus.after_restore();
 -- Errors:    data_corrupted if a topic lacks records to which other tables refer, as after a dump that excluded some tables' data;
 --            object_not_in_prerequisite_state if the restore has not finished.
--- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations, queue_holds (written), and as
---            check_restored_records(), begin_log_epoch(), rebuild_relay_state() and rebuild_queue_bounds().
+-- Tables:    delegation_tokens, console_sessions, subject_settings, broker_registrations, queue_holds, unnotified_writes (written),
+--            and as check_restored_records(), begin_log_epoch(), rebuild_relay_state() and rebuild_queue_bounds().
 --
 -- For administrators. Run it once after the restore, before brokers and callers of maintain() start.
 --

@@ -50,7 +50,7 @@ def offsets(jobs):
     return [offset for _, offset, _, _ in jobs]
 
 
-@pytest.mark.parametrize("function", ["fetch_batches", "fetch_redriven_records"])
+@pytest.mark.parametrize("function", ["fetch_batches", "fetch_job_copies"])
 def test_records_that_could_not_be_read_are_returned_without_an_attempt(broker, new_name, function):
     site = Site(broker, new_name())
     ann = site.member()

@@ -1,5 +1,6 @@
 """Nothing acts on a database while a dump is being restored, because a row that is still missing looks deleted."""
 
+import re
 import signal
 import subprocess
 
@@ -97,6 +98,7 @@ def test_calls_also_fail_while_the_data_follows_a_complete_schema(database, empt
     data = subprocess.check_output(
         ["pg_restore", "--data-only", "--disable-triggers", "-f-", tmp_path / "dump"], text=True
     )
+    data = re.sub(r"(?m)^\\(un)?restrict .*", "", data)  # the script is run in two parts
     header, split = data[: data.index("SET statement_timeout")], data.index("COPY pgcursus_internal.topic_definitions")
     sql(empty_database, data[:split])
     assert_every_call_fails(empty_database)

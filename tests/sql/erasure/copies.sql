@@ -50,7 +50,7 @@ DECLARE
   _result text;
 BEGIN
   PERFORM pg_temp.prepare(_topic, _is_ordered);
-  RETURN NEXT is(pg_temp.tables_with('zzz'), 'job_outcomes queue_deliveries record_batches redriven_records', _topic || ': copies exist');
+  RETURN NEXT is(pg_temp.tables_with('zzz'), 'job_outcomes queue_deliveries record_batches job_copies', _topic || ': copies exist');
   FOREACH _result IN ARRAY '{true,false}'::text[] LOOP
     EXECUTE format('SELECT e::text FROM erase(%L, %s, preview => %s) e', _topic, _arguments, _result) INTO _result;
     _counts := _counts || _result;
@@ -77,13 +77,13 @@ SELECT pg_temp.checks('ordered', true, $$'a', since => '2020-01-01'$$);
 SELECT pg_temp.checks('by-offset', false, $$offsets => ARRAY(SELECT "offset" FROM records('by-offset', key => 'a'))$$);
 
 -- A job that runs during the erasure, and is then returned to the queue.
-CREATE FUNCTION pg_temp.returns(_topic text, _is_ordered boolean, _is_redriven boolean, _call text) RETURNS SETOF text
+CREATE FUNCTION pg_temp.returns(_topic text, _is_ordered boolean, _has_copy boolean, _call text) RETURNS SETOF text
 LANGUAGE plpgsql AS $$
 BEGIN
   TRUNCATE published, held;
   PERFORM create_topic(_topic, 1), configure_queue(_topic, topic => _topic, ordered => _is_ordered);
   PERFORM pg_temp.publish(_topic, 'azzz b'), relay_outbox(), pg_temp.take(_topic, _topic);
-  IF _is_redriven THEN
+  IF _has_copy THEN
     PERFORM reject(VARIADIC array_agg(receipt)), relay_outbox(), redrive(_topic, _topic) FROM held;
     TRUNCATE held;
     PERFORM pg_temp.take(_topic, _topic);

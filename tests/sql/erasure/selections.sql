@@ -44,7 +44,7 @@ BEGIN
   EXECUTE _query INTO counts USING false;
   stayed := ARRAY(SELECT DISTINCT text_of(p) FROM (
     SELECT unnest(payloads) FROM record_batches UNION SELECT payload FROM outbox_records UNION SELECT payload FROM delayed_records
-     UNION SELECT payload FROM redriven_records UNION SELECT payload FROM queue_deliveries) s (p) WHERE p <> '');
+     UNION SELECT payload FROM job_copies UNION SELECT payload FROM queue_deliveries) s (p) WHERE p <> '');
   RAISE no_data_found;
 EXCEPTION WHEN no_data_found THEN
   RETURN;

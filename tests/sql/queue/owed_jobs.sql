@@ -19,7 +19,7 @@ $$;
 CREATE FUNCTION pg_temp.let_years_pass() RETURNS void LANGUAGE sql AS $$
   SELECT pg_temp.clean();
   UPDATE queue_holds SET held_since = held_since - interval '20 years';
-  UPDATE redriven_records SET copied_at = copied_at - interval '20 years';
+  UPDATE job_copies SET copied_at = copied_at - interval '20 years';
   SELECT pg_temp.clean(), pg_temp.clean();
 $$;
 CREATE FUNCTION pg_temp.delete_records(_topic text, _offset bigint) RETURNS void LANGUAGE sql AS
@@ -57,7 +57,7 @@ SELECT is((SELECT string_agg(text_of(payload), ' ' ORDER BY "offset") FROM jobs 
           'they_are_listed');
 SELECT is((SELECT (attempts, error, text_of(payload))::text FROM describe_job('g', 't', pg_temp.id('retrying'))), '(1,busy,retrying)',
           'a_kept_job_has_its_attempts_and_its_error');
-SELECT is((SELECT is_redriven FROM show_job('g', 't', pg_temp.id('retrying'), NULL, 10)), false, 'it_is_not_shown_as_retried');
+SELECT is((SELECT has_copy FROM show_job('g', 't', pg_temp.id('retrying'), NULL, 10)), false, 'it_is_not_shown_as_retried');
 SELECT ok((SELECT held_bytes > 0 FROM group_stats(9) WHERE "group" = 'g'), 'the_space_of_the_queue_is_measured');
 SELECT is((SELECT count(*) FROM check_queues() WHERE "check" = 'queue_holds_space'), 0::bigint, 'little_space_is_no_finding');
 SELECT configure_queue('g', paused => false), run_job_now('g', 't', pg_temp.id('postponed')), redrive('g', 't') \g /dev/null
@@ -77,7 +77,7 @@ SELECT is((SELECT count FROM trim_effects('t', 0, 4)), 1::bigint, 'a_trim_counts
 SELECT pg_temp.delete_records('t', 3) \g /dev/null
 SELECT is(pg_temp.states('g', 't', 'running'), 'waiting', 'a_trim_before_a_kept_job_leaves_it');
 SELECT pg_temp.delete_records('t', 4) \g /dev/null
-SELECT is((pg_temp.states('g', 't', 'running'), pg_temp.work('g', 't'), (SELECT count(*) FROM redriven_records))::text, '(unknown,,0)',
+SELECT is((pg_temp.states('g', 't', 'running'), pg_temp.work('g', 't'), (SELECT count(*) FROM job_copies))::text, '(unknown,,0)',
           'a_trim_beyond_it_removes_it');
 SELECT pg_temp.publish('t', 'skipped') \g /dev/null
 SELECT postpone(receipt, '1 day'), pg_temp.clean() FROM take('g', 't') \g /dev/null

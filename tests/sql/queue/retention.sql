@@ -42,10 +42,10 @@ SELECT retry(receipt, '1 h', 'busy') FROM take('g', 't') \g /dev/null
 SELECT pg_temp.work('g', 't', 1), pg_temp.clean() FROM take('g', 't') \g /dev/null
 SELECT is(pg_temp.start('t'), 2::bigint, 'retention_passes_a_delayed_job_and_stops_at_a_running_one');
 UPDATE queue_holds SET held_since = now() - interval '8 days';
-UPDATE redriven_records SET copied_at = now() - interval '8 days';
+UPDATE job_copies SET copied_at = now() - interval '8 days';
 SELECT after_restore(), pg_temp.clean() \g /dev/null
 SELECT is((pg_temp.start('t'), pg_temp.letters('g'))::text, '(2,)', 'the_age_of_a_backup_does_not_count_toward_max_hold');
-UPDATE redriven_records SET copied_at = now() - interval '8 days';
+UPDATE job_copies SET copied_at = now() - interval '8 days';
 UPDATE queue_holds SET held_since = now() - interval '8 days';
 SELECT pg_temp.clean() \g /dev/null
 SELECT is(pg_temp.letters('g'), 'bb*1 not settled before retention; last error: busy, cc*1 not settled before retention, '
@@ -59,7 +59,7 @@ SELECT is(pg_temp.work('other', 't'), NULL, 'no_other_queue_receives_them');
 SELECT reject(receipt, 'again') FROM take('g', 't') \g /dev/null
 SELECT is(pg_temp.work('g', 't'), '2:cc*1 4:ee*1', 'redriven_jobs_need_no_source_record');
 SELECT is(pg_temp.letters('g'), 'bb*1 again', 'a_redriven_job_can_fail_again');
-SELECT is((SELECT count(*) FROM redriven_records), 0::bigint, 'settled_jobs_leave_no_copies');
+SELECT is((SELECT count(*) FROM job_copies), 0::bigint, 'settled_jobs_leave_no_copies');
 
 -- An abandoned queue with more segments and jobs than one step handles.
 SELECT pg_temp.append('t', '{x,y,z}') FROM generate_series(1, 450) \g /dev/null
@@ -83,7 +83,7 @@ CREATE FUNCTION pg_temp.fail_then(_payload text, _days int) RETURNS void LANGUAG
   SELECT retry(receipt, '1 h', 'busy'), advance_clock('10 ms') FROM take('b', 'b');
   SELECT pg_temp.clean();
   UPDATE queue_holds SET held_since = held_since - _days * interval '1 day';
-  UPDATE redriven_records SET copied_at = copied_at - _days * interval '1 day' WHERE letter_offset IS NULL;
+  UPDATE job_copies SET copied_at = copied_at - _days * interval '1 day' WHERE letter_offset IS NULL;
 $$;
 SELECT pg_temp.fail_then('first', 4), pg_temp.fail_then('second', 2), run_job_now('b', 'b', -1), pg_temp.work('b', 'b'),
        pg_temp.fail_then('third', 2), pg_temp.clean() \g /dev/null
@@ -109,7 +109,7 @@ SELECT pg_temp.append('u', '{e}') \g /dev/null
 SELECT acknowledge(r[2]) FROM taken \g /dev/null
 SELECT dead_letter_records(d, '{[1,2)}', 'lost') FROM queue_deliveries d WHERE d.offsets = '{[0,1),[2,4)}' \g /dev/null
 SELECT pg_temp.relay() \g /dev/null
-SELECT is(redrive('h', 'u'), 1::bigint, 'a_dead_letter_is_redriven_into_a_gap');
+SELECT is(redrive('h', 'u'), 1::bigint, 'a_dead_letter_has_copy_into_a_gap');
 SELECT is((SELECT acknowledge(r[3]) FROM taken), 1, 'its_neighbours_stay_leased');
 SELECT reject(receipt, 'late') FROM take('h', 'u') \g /dev/null
 

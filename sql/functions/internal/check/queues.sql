@@ -12,7 +12,7 @@
 
 -- check_queues: returns findings, as check_installation().
 --
--- Tables:    queue_holds, redriven_records, group_definitions, topic_definitions, partition_states, broker_limits (read).
+-- Tables:    queue_holds, job_copies, group_definitions, topic_definitions, partition_states, broker_limits (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_queues()
 RETURNS TABLE ("check" text, severity text, message text, advice text)
 LANGUAGE plpgsql STABLE
@@ -51,7 +51,7 @@ BEGIN
   SELECT 'removed_records_kept', 'notice',
          format('Queue %s has %s whose records topic %s no longer has.', g.name, counted(count(*), 'unsettled job'), t.name),
          'A job''s copy is removed when it has run. To erase it earlier, call cancel_job(). ' || _abandoned
-    FROM redriven_records r
+    FROM job_copies r
     JOIN partition_states p USING (log_id, partition)
     JOIN group_definitions g ON g.group_id = r.group_id
     JOIN topic_definitions t ON t.log_id = r.log_id

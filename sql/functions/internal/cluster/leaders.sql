@@ -153,9 +153,10 @@ BEGIN
   UPDATE subject_settings s SET last_number = s.last_number + 10000 WHERE s.subject = '' AND s.last_number < 2000000000;
   DELETE FROM delegation_tokens;
   DELETE FROM console_sessions;
+  DELETE FROM unnotified_writes;  -- their transaction IDs may be in this server's future, where no trim reaches them
   DELETE FROM broker_registrations n WHERE n.lock_key <> ALL (live_broker_keys());
   UPDATE queue_holds SET held_since = clock_timestamp();
-  UPDATE redriven_records SET copied_at = clock_timestamp();
+  UPDATE job_copies SET copied_at = clock_timestamp();
   PERFORM rebuild_relay_state();
   PERFORM rebuild_queue_bounds();
   PERFORM audit('after_restore', 'cluster', NULL);

@@ -1,7 +1,7 @@
 -- Removing erased records from work queues.
 --
 -- Problem
---   A queue has copies of records in queue_deliveries and redriven_records, and a job's error may quote its record. A job
+--   A queue has copies of records in queue_deliveries and job_copies, and a job's error may quote its record. A job
 --   that only lost its record would look completed or unknown. A worker may be running the job.
 --
 -- Design
@@ -16,7 +16,7 @@
 -- erase_jobs: removes the selected records from one partition of a queue.
 --
 -- Arguments: _offsets  the selected records that are in record_batches.
--- Tables:    queue_deliveries, redriven_records, job_outcomes (written), and as drop_from_delivery().
+-- Tables:    queue_deliveries, job_copies, job_outcomes (written), and as drop_from_delivery().
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_jobs(
   _group_id bigint, _partition int, _erasure pgcursus_internal.erasure, _offsets int8multirange)
 RETURNS void
@@ -34,7 +34,7 @@ DECLARE
   _row       queue_deliveries;
 BEGIN
   WITH copies AS (
-    DELETE FROM redriven_records r
+    DELETE FROM job_copies r
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
        AND r.record_offset = ANY (ARRAY(SELECT c.record_offset FROM find_erased_copies(_erasure, _partition) c WHERE c.group_id = _group_id))
     RETURNING r.record_offset, r.job_id
@@ -45,12 +45,12 @@ BEGIN
 
   -- The operators * and + would copy a whole set for each row. @> searches it.
   FOR _row IN SELECT d.* FROM current_deliveries(_group_id, _log_id, _partition) d LOOP
-    CONTINUE WHEN NOT CASE WHEN _row.is_redriven THEN _copied && range_merge(_row.offsets)
+    CONTINUE WHEN NOT CASE WHEN _row.has_copy THEN _copied && range_merge(_row.offsets)
                            ELSE _offsets && range_merge(_row.offsets) OR lower(_row.offsets) < _earliest END;
     -- The row of a trimmed job is due for clean_queues(), and may no longer show whose it is.
-    SELECT range_agg(int8range(n, n + 1)), array_agg(n) FILTER (WHERE NOT _row.is_redriven AND _offsets @> n) INTO _erased, _in_log
+    SELECT range_agg(int8range(n, n + 1)), array_agg(n) FILTER (WHERE NOT _row.has_copy AND _offsets @> n) INTO _erased, _in_log
       FROM unnest(_row.offsets) AS u (r), generate_series(lower(u.r), upper(u.r) - 1) n
-     WHERE CASE WHEN _row.is_redriven THEN _copied @> n ELSE _offsets @> n OR n < _earliest END;
+     WHERE CASE WHEN _row.has_copy THEN _copied @> n ELSE _offsets @> n OR n < _earliest END;
     CONTINUE WHEN _erased IS NULL;
     _row.last_error := NULL;
     PERFORM drop_from_delivery(_row, _erased);
@@ -71,7 +71,7 @@ $$;
 
 -- strip_tombstone_jobs: removes the headers and the metadata from the queues' copies of the tombstones that an erasure keeps.
 --
--- Tables:    queue_deliveries, redriven_records (written).
+-- Tables:    queue_deliveries, job_copies (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.strip_tombstone_jobs(_partition int, _erasure pgcursus_internal.erasure)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -79,7 +79,7 @@ AS $$
 DECLARE
   _scope CONSTANT int8multirange := _erasure.scopes[_partition + 1];
 BEGIN
-  UPDATE redriven_records r SET (headers, metadata) = (NULL, NULL)
+  UPDATE job_copies r SET (headers, metadata) = (NULL, NULL)
    WHERE r.log_id = _erasure.log_id AND r.partition = _partition AND r.key = _erasure.key AND r.payload IS NULL AND _scope @> r.record_offset;
   UPDATE queue_deliveries d SET (headers, metadata) = (NULL, NULL)
    WHERE d.log_id = _erasure.log_id AND d.partition = _partition AND d.key = _erasure.key AND d.payload IS NULL AND _scope && d.offsets;

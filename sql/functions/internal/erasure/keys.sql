@@ -50,7 +50,7 @@ $$;
 
 -- stored_keys (private): the keys of a log's records and of their copies, with duplicates.
 --
--- Tables:    record_batches, outbox_records, delayed_records, redriven_records (read).
+-- Tables:    record_batches, outbox_records, delayed_records, job_copies (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.stored_keys(_log_id bigint)
 RETURNS TABLE (key bytea)
 LANGUAGE sql STABLE
@@ -65,7 +65,7 @@ AS $$
    UNION ALL
   SELECT d.key FROM delayed_records d WHERE d.log_id = _log_id AND d.partition >= 0
    UNION ALL
-  SELECT c.key FROM redriven_records c WHERE c.log_id = _log_id
+  SELECT c.key FROM job_copies c WHERE c.log_id = _log_id
 $$;
 
 -- decoded_key (private): the value of a key in the wire format; NULL if it cannot be decoded.

@@ -133,7 +133,7 @@ $$;
 -- Arguments: _erasure  of the source topic; _log_id  of its dead-letter topic.
 -- Returns:   offsets  in that topic; letter_count  those that can be read, that are in the outbox, or that a queue of that topic
 --              has copied; job_ids.
--- Tables:    record_batches, partition_states, redriven_records, nack_retries (read), and as unrelayed_records() and is_erased_copy().
+-- Tables:    record_batches, partition_states, job_copies, nack_retries (read), and as unrelayed_records() and is_erased_copy().
 --
 -- A letter of nack_record() does not name its origin, which is therefore found by its content.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_erased_letters(
@@ -162,7 +162,7 @@ BEGIN
            WHERE _key IS NULL OR o.key = _key
            UNION ALL
           SELECT c.record_offset, c.key, c.payload, record_timestamp(c.unix_ms), headers_of(c.headers), true
-            FROM redriven_records c
+            FROM job_copies c
            WHERE c.log_id = _log_id AND c.partition = 0 AND (_key IS NULL OR c.key = _key)
           OFFSET 0) l
    CROSS JOIN LATERAL (SELECT _origins -> content_digest(l.key, l.payload, l."timestamp") AS origin OFFSET 0) n
@@ -175,13 +175,13 @@ $$;
 
 -- find_erased_copies: the copies of the selected records in one partition of all queues.
 --
--- Tables:    redriven_records (read), and as is_erased_copy().
+-- Tables:    job_copies (read), and as is_erased_copy().
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_erased_copies(_erasure pgcursus_internal.erasure, _partition int)
 RETURNS TABLE (group_id bigint, record_offset bigint)
 LANGUAGE sql STABLE
 AS $$
   SELECT r.group_id, r.record_offset
-    FROM redriven_records r
+    FROM job_copies r
    WHERE r.log_id = _erasure.log_id AND r.partition = _partition AND NOT is_kept_tombstone(_erasure, r.payload)
      AND is_erased_copy(_erasure, r.partition, r.record_offset, r.key, r.payload, record_timestamp(r.unix_ms))
 $$;

@@ -218,7 +218,7 @@ $$;
 
 -- queue_start: returns a queue's first unacknowledged offset in a partition; NULL before the first delivery.
 --
--- Tables:    queue_positions, queue_deliveries, redriven_records (read).
+-- Tables:    queue_positions, queue_deliveries, job_copies (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_start(_group_id bigint, _log_id bigint, _partition int)
 RETURNS bigint
 LANGUAGE sql STABLE
@@ -230,7 +230,7 @@ AS $$
                  ORDER BY d.first_offset
                  LIMIT 1),
                (SELECT min(r.record_offset)  -- these may be below rows_from
-                  FROM pgcursus_internal.redriven_records r
+                  FROM pgcursus_internal.job_copies r
                  WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id),
                q.next_offset)
     FROM (SELECT) one
@@ -241,7 +241,7 @@ $$;
 --
 -- Arguments: _offset  NULL deletes the partition's state;
 --            _keeps_copies  the jobs below _offset that have copies stay. The caller must give them deliveries again.
--- Tables:    queue_positions, queue_deliveries, redriven_records, redrive_progress, queue_holds, lost_offsets,
+-- Tables:    queue_positions, queue_deliveries, job_copies, redrive_progress, queue_holds, lost_offsets,
 --            queue_changes, job_outcomes (written), group_definitions (read).
 --
 -- Unsettled redriven jobs become dead letters again, because the log may no longer have them. Cancelled jobs stay
@@ -280,7 +280,7 @@ BEGIN
   END IF;
   DELETE FROM queue_changes c WHERE c.log_id = _log_id AND c.partition = _partition AND c.group_id = _group_id;
   WITH discarded AS (
-    DELETE FROM redriven_records r
+    DELETE FROM job_copies r
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
        AND NOT (_keeps_copies AND r.record_offset < _offset)
     RETURNING r.letter_log_id, r.letter_offset, r.job_id

@@ -292,13 +292,13 @@ $$;
 
 -- was_redriven (private): tests whether the job at an offset of a row of queue_deliveries has been a dead letter.
 --
--- Tables:    redriven_records (read).
+-- Tables:    job_copies (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.was_redriven(_row pgcursus_internal.queue_deliveries, _offset bigint)
 RETURNS boolean
 LANGUAGE sql STABLE
 AS $$
-  SELECT _row.is_redriven IS TRUE
-     AND EXISTS (SELECT FROM pgcursus_internal.redriven_records r
+  SELECT _row.has_copy IS TRUE
+     AND EXISTS (SELECT FROM pgcursus_internal.job_copies r
                   WHERE r.log_id = _row.log_id AND r.partition = _row.partition AND r.group_id = _row.group_id
                     AND r.record_offset = _offset AND r.letter_offset IS NOT NULL)
 $$;

@@ -69,7 +69,7 @@ BEGIN
     DELETE FROM queue_deliveries d
      WHERE d.log_id = _ids[2] AND d.partition = _ids[3]::int AND d.group_id = _ids[1]
        AND d.first_offset >= _ids[4] AND d.first_offset < _end
-       AND d.holder = _parts[5] AND upper(d.offsets) <= _end AND NOT d.is_redriven
+       AND d.holder = _parts[5] AND upper(d.offsets) <= _end AND NOT d.has_copy
        AND EXISTS (SELECT
                      FROM topic_definitions t
                     WHERE t.log_id = _ids[2] AND (_is_authorized OR EXISTS (SELECT FROM open_to_all(t.name, t.auth_policy, true))))
@@ -250,8 +250,8 @@ BEGIN
 
   FOREACH _row IN ARRAY _rows LOOP
     _rest := _row.offsets - _request.done;
-    IF _row.is_redriven THEN
-      PERFORM forget_redriven_records(_row, _row.offsets - _rest);
+    IF _row.has_copy THEN
+      PERFORM forget_job_copies(_row, _row.offsets - _rest);
     END IF;
     IF NOT isempty(_rest) AND NOT _rest && _request.held THEN
       UPDATE queue_deliveries d SET offsets = _rest

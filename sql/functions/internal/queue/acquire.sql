@@ -38,7 +38,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.queue_worker_acquire(
   _group text, _holder text, _log_ids bigint[], _partitions int[], _max_count int, _max_bytes bigint, _from_end boolean,
   _timeout_ms int, _lease_ms bigint)
 RETURNS TABLE (
-  log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, is_redriven boolean,
+  log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, has_copy boolean,
   wait_ms bigint, lease_ms bigint, group_id bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -68,7 +68,7 @@ BEGIN
     PERFORM raise_error('position_lost', jsonb_build_object('reason', _loss));
   END IF;
   RETURN QUERY
-  SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms,
+  SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.has_copy, t.wait_ms, p.lease_ms,
          _group_id
     FROM queue_policy(_group) p
    CROSS JOIN LATERAL acquire_across_partitions(
@@ -100,7 +100,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_across_partitions(
   _group_id bigint, _partitions pgcursus_internal.partition_work[], _holder text, _max_count bigint, _max_bytes bigint,
   _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings, _taken bigint DEFAULT 0)
-RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
+RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, has_copy boolean, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #variable_conflict use_column
@@ -156,7 +156,7 @@ BEGIN
         END IF;
         CONTINUE;
       END IF;
-      FOR offsets, delivery_count, is_redriven, _bytes, _room IN
+      FOR offsets, delivery_count, has_copy, _bytes, _room IN
         SELECT h.* FROM acquire_records(_group_id, _work, _holder, _max_count, _max_bytes, _until, _from_end, _policy, _taken) h
       LOOP
         log_id := _work.log_id;
@@ -303,7 +303,7 @@ $$;
 --              the policy says otherwise;
 --            _policy    from queue_policy(); _taken  the number of records that the delivery has from other partitions.
 -- Returns:   one row per set of offsets, with its delivery count, including this delivery, and approximate size;
---            is_redriven  the records are in redriven_records; room  how many more the delivery may contain.
+--            has_copy  the records are in job_copies; room  how many more the delivery may contain.
 -- Errors:    as dead_letter_records().
 -- Tables:    queue_positions, queue_deliveries (written), and as the functions that it calls.
 --
@@ -312,7 +312,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_records(
   _group_id bigint, _work pgcursus_internal.partition_work, _holder text, _max_count bigint, _max_bytes bigint,
   _until timestamptz, _from_end boolean, _policy pgcursus_internal.queue_settings, _taken bigint)
-RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
+RETURNS TABLE (offsets int8multirange, delivery_count int, has_copy boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
@@ -345,7 +345,7 @@ BEGIN
   END IF;
 
   IF _max_count > 0 AND (NOT isempty(_new.returned_offsets) OR lower(_new.backoff_ends) <= clock_timestamp()) THEN
-    FOR offsets, delivery_count, is_redriven, byte_count, room IN
+    FOR offsets, delivery_count, has_copy, byte_count, room IN
       SELECT a.* FROM lease_returned_jobs(_new, _holder, _max_count, _max_bytes, _until, _policy, _taken) a
     LOOP
       _max_count := room;
@@ -369,7 +369,7 @@ BEGIN
   END IF;
 
   delivery_count := 1;
-  is_redriven := false;
+  has_copy := false;
   -- Each round delivers prefetched jobs, or else new ones. An ordered queue must prefetch those, to learn their keys.
   WHILE _max_count > 0 AND _max_bytes > 0 LOOP
     offsets := '{}';
@@ -542,7 +542,7 @@ $$;
 -- acquire_records(), and _position is the queue's.
 --
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written), and as visible_offsets(), redriven_offsets() and dead_letter_records().
+-- Tables:    queue_deliveries (written), and as visible_offsets(), copied_offsets() and dead_letter_records().
 --
 -- Records whose last attempt has failed are dead-lettered instead, a limited number per call, so that they cannot stall
 -- the queue. If that attempt was shared with other records, each gets one more on its own. Records that an
@@ -550,7 +550,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.lease_returned_jobs(
   _position pgcursus_internal.queue_positions, _holder text, _max_count bigint, _max_bytes bigint, _until timestamptz,
   _policy pgcursus_internal.queue_settings, _taken bigint)
-RETURNS TABLE (offsets int8multirange, delivery_count int, is_redriven boolean, byte_count bigint, room bigint)
+RETURNS TABLE (offsets int8multirange, delivery_count int, has_copy boolean, byte_count bigint, room bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
@@ -619,9 +619,9 @@ BEGIN
     END IF;
     _rest := _row.offsets;
     LOOP
-      IF _row.is_redriven THEN
+      IF _row.has_copy THEN
         SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen
-          FROM redriven_offsets(_group_id, _log_id, _partition, lower(_rest), upper(_rest), _count,
+          FROM copied_offsets(_group_id, _log_id, _partition, lower(_rest), upper(_rest), _count,
                                 CASE WHEN _is_exhausted THEN _dead_letter_bytes ELSE _max_bytes END) v;
       ELSE
         SELECT v.offsets * _rest AS offsets, v.next_offset, v.byte_count INTO _seen
@@ -661,13 +661,13 @@ BEGIN
     END IF;
     offsets := _seen.offsets;
     delivery_count := _row.delivery_count + 1;
-    is_redriven := _row.is_redriven;
+    has_copy := _row.has_copy;
     byte_count := _seen.byte_count;
     INSERT INTO queue_deliveries (
-      log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_redriven,
+      log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, has_copy,
       last_error, is_uncommitted, order_key)
     SELECT _log_id, _partition, _group_id, lower(r.offsets), _row.delivery_count + 1, _until, _holder, r.offsets,
-           coalesce(_limit, greatest(_row.batch_size, _count)), _row.is_redriven, _row.last_error,
+           coalesce(_limit, greatest(_row.batch_size, _count)), _row.has_copy, _row.last_error,
            _row.is_uncommitted, _row.order_key
       FROM delivery_rows(_seen.offsets, _policy.has_row_per_job) r;
     _max_count := least(_max_count, _limit - _taken) - _count;

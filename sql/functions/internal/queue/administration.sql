@@ -422,7 +422,7 @@ $$;
 -- move_queue (private): resets a queue to an offset of a partition.
 --
 -- Arguments: _keeps_copies  the offset is the start of the log, and the jobs that have outlived their records stay too.
--- Tables:    as reset_queue_partition() and insert_redriven_deliveries().
+-- Tables:    as reset_queue_partition() and insert_copied_deliveries().
 --
 -- The caller holds lock_group(), and calls settle_rewound_jobs() after the last partition.
 CREATE OR REPLACE FUNCTION pgcursus_internal.move_queue(_group_id bigint, _log_id bigint, _partition int, _offset bigint, _keeps_copies boolean)
@@ -431,8 +431,8 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   PERFORM reset_queue_partition(_group_id, _log_id, _partition, _offset, _keeps_copies);
-  PERFORM insert_redriven_deliveries(_group_id, _log_id, _partition, range_agg(int8range(r.record_offset, r.record_offset + 1)))
-     FROM redriven_records r
+  PERFORM insert_copied_deliveries(_group_id, _log_id, _partition, range_agg(int8range(r.record_offset, r.record_offset + 1)))
+     FROM job_copies r
     WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
    HAVING count(*) > 0;
 END
@@ -479,7 +479,7 @@ BEGIN
               + count_offsets(_delayed * int8multirange(int8range(CASE WHEN NOT _keeps_copies THEN _reset.next_offset END, NULL)));
   skipped := count_offsets(int8multirange(int8range(_reset.earliest_offset, _reset.next_offset)) * _pending - _cancelled)
              + (SELECT count(*)
-                  FROM redriven_records r
+                  FROM job_copies r
                  WHERE r.log_id = _log_id AND r.partition = _reset.partition AND r.group_id = _group_id
                    AND r.record_offset < _reset.earliest_offset AND NOT _keeps_copies);
 END

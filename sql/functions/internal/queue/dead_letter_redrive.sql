@@ -7,8 +7,8 @@
 -- Design
 --   settle_dead_letters() reads the dead-letter topic in chunks, and records in redrive_progress which offsets the
 --   queue has handled. To discard a job, it only changes the job's outcome. To redrive one, redrive_records() copies
---   the dead letter into redriven_records, and insert_redriven_deliveries() makes it available at its original offset.
---   Workers read that copy instead of the log, and forget_redriven_records() deletes it when the job is settled.
+--   the dead letter into job_copies, and insert_copied_deliveries() makes it available at its original offset.
+--   Workers read that copy instead of the log, and forget_job_copies() deletes it when the job is settled.
 --
 -- Invariants
 --   * settle_dead_letters() holds the consumer lock of partition -1, which serializes the calls for a queue and topic.
@@ -17,7 +17,7 @@
 --     discarded.
 --   * A job is redriven only to an offset that the queue has passed or the log no longer has, and at which the queue
 --     has no other job (redrive_records()).
---   * No row of queue_deliveries starts within the span of another. insert_redriven_deliveries() splits such rows
+--   * No row of queue_deliveries starts within the span of another. insert_copied_deliveries() splits such rows
 --     first.
 
 -- settle_dead_letters_as: implements redrive() and discard() for the role that _ticket proves; see verified_caller().
@@ -169,10 +169,10 @@ BEGIN
 END
 $$;
 
--- redriven_offsets: like visible_offsets(), for the records that redrive() has returned to a queue.
+-- copied_offsets: like visible_offsets(), for the records that redrive() has returned to a queue.
 --
--- Tables:    redriven_records (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.redriven_offsets(
+-- Tables:    job_copies (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.copied_offsets(
   _group_id bigint, _log_id bigint, _partition int, _from bigint, _end bigint, _max_count bigint, _max_bytes bigint)
 RETURNS TABLE (offsets int8multirange, next_offset bigint, byte_count bigint)
 LANGUAGE sql STABLE ROWS 1
@@ -180,7 +180,7 @@ AS $$
   SELECT coalesce(range_agg(int8range(n.record_offset, n.record_offset + 1)), '{}'),
          coalesce(max(n.record_offset) + 1, _end), coalesce(sum(n.byte_count), 0)
     FROM (SELECT r.record_offset, r.byte_count, row_number() OVER earlier AS ordinal, sum(r.byte_count) OVER earlier AS total
-            FROM pgcursus_internal.redriven_records r
+            FROM pgcursus_internal.job_copies r
            WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
              AND r.record_offset >= _from AND r.record_offset < _end
           WINDOW earlier AS (ORDER BY r.record_offset)
@@ -189,11 +189,11 @@ AS $$
    WHERE n.ordinal = 1 OR n.total <= _max_bytes
 $$;
 
--- fetch_redriven_records: returns a queue's redriven records from _first to _last as one batch, for a share consumer.
+-- fetch_job_copies: returns a queue's redriven records from _first to _last as one batch, for a share consumer.
 --
 -- Returns:   columns as in record_batches; no row if the records have been settled meanwhile.
--- Tables:    group_definitions, redriven_records (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_redriven_records(
+-- Tables:    group_definitions, job_copies (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_job_copies(
   _group text, _log_id bigint, _partition int, _first bigint, _last bigint)
 RETURNS TABLE (
   record_count int, end_offset bigint, offset_deltas int[], payloads bytea[], keys bytea[], timestamps bigint[],
@@ -209,37 +209,37 @@ AS $$
          array_agg(r.schema_version), array_agg(r.aggregate_version), array_agg(r.metadata), array_agg(r.event_id),
          array_agg(r.payload_digest), array_agg(r.headers)
     FROM (SELECT c.*
-            FROM redriven_records c
+            FROM job_copies c
            WHERE c.log_id = _log_id AND c.partition = _partition AND c.record_offset BETWEEN _first AND _last
              AND c.group_id = (SELECT g.group_id FROM group_definitions g WHERE g.name = _group)
            ORDER BY c.record_offset) r
   HAVING count(*) > 0
 $$;
 
--- forget_redriven_records: deletes the copies of redriven records that have been settled.
+-- forget_job_copies: deletes the copies of redriven records that have been settled.
 --
 -- Arguments: _row  their row of queue_deliveries; _offsets  some of its offsets.
--- Tables:    redriven_records (written).
-CREATE OR REPLACE FUNCTION pgcursus_internal.forget_redriven_records(
+-- Tables:    job_copies (written).
+CREATE OR REPLACE FUNCTION pgcursus_internal.forget_job_copies(
   _row pgcursus_internal.queue_deliveries, _offsets int8multirange)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
-  DELETE FROM redriven_records r
+  DELETE FROM job_copies r
    WHERE r.log_id = _row.log_id AND r.partition = _row.partition AND r.group_id = _row.group_id
      AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset;
 END
 $$;
 
--- insert_redriven_deliveries: makes copied records available to a queue, at offsets where it has no job.
+-- insert_copied_deliveries: makes copied records available to a queue, at offsets where it has no job.
 --
 -- Tables:    queue_deliveries, queue_changes, queue_positions (written), and as apply_queue_changes().
 --
 -- No row may start within the range of another, so rows that span one of the offsets are split first. The caller holds
 -- the partition's consumer_lock_key().
-CREATE OR REPLACE FUNCTION pgcursus_internal.insert_redriven_deliveries(
+CREATE OR REPLACE FUNCTION pgcursus_internal.insert_copied_deliveries(
   _group_id bigint, _log_id bigint, _partition int, _offsets int8multirange)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -274,7 +274,7 @@ BEGIN
     EXIT WHEN NOT FOUND;
   END LOOP;
   WITH redriven AS (
-    INSERT INTO queue_deliveries (log_id, partition, group_id, first_offset, delivery_count, offsets, is_redriven)
+    INSERT INTO queue_deliveries (log_id, partition, group_id, first_offset, delivery_count, offsets, has_copy)
     SELECT _log_id, _partition, _group_id, lower(u.r), 0, int8multirange(u.r), true FROM unnest(_offsets) AS u (r)
     RETURNING first_offset, offsets, available_at
   )
@@ -296,8 +296,8 @@ $$;
 --            _ids  as in selected_dead_letters().
 -- Returns:   handled  their offsets; job_ids  their IDs; skipped  the offsets of selected dead letters that cannot be
 --            returned now, or that have no valid signature.
--- Tables:    redriven_records, job_outcomes (written), queue_positions, partition_states (read), and as
---            selected_dead_letters() and insert_redriven_deliveries().
+-- Tables:    job_copies, job_outcomes (written), queue_positions, partition_states (read), and as
+--            selected_dead_letters() and insert_copied_deliveries().
 --
 -- A dead letter keeps its source offset, so the queue must have passed that offset and have no job there. That holds
 -- unless the queue was rewound or the topic re-created. A rewind can also leave the dead letter of a job that is
@@ -324,7 +324,7 @@ BEGIN
     WITH letters AS MATERIALIZED (
       SELECT l.* FROM selected_dead_letters(_group.name, _topic.name, _letters_log_id, _offsets, _ids) l
     ), copies AS (
-      INSERT INTO redriven_records AS c
+      INSERT INTO job_copies AS c
       SELECT _topic.log_id, l.source_partition, _group.group_id, l.source_offset, _letters_log_id, l.record_offset,
              l.unix_ms, l.byte_count, l.key, l.payload, l.event_type, l.metadata, drop_last_headers(l.headers, _added_headers),
              l.schema_version, l.aggregate_version, l.event_id, l.payload_digest, l.job_id
@@ -362,7 +362,7 @@ BEGIN
     IF _part.partition IS NULL THEN
       skipped := coalesce(_part.letters, '{}');
     ELSE
-      PERFORM insert_redriven_deliveries(_group.group_id, _topic.log_id, _part.partition, _part.offsets);
+      PERFORM insert_copied_deliveries(_group.group_id, _topic.log_id, _part.partition, _part.offsets);
       handled := handled + _part.letters;
       job_ids := job_ids || _part.job_ids;
     END IF;

@@ -26,7 +26,7 @@
 --
 -- Arguments: _row  their row of queue_deliveries, which the caller updates; _offsets  some of its offsets; _error.
 -- Errors:    as dead_letter_topic().
--- Tables:    group_definitions, partition_states (read), redriven_records, job_outcomes (written), and as
+-- Tables:    group_definitions, partition_states (read), job_copies, job_outcomes (written), and as
 --            copy_dead_letters().
 --
 -- The six headers __dlq.errors.* have the names of KIP-1191. With the job's ID, they follow the record's own headers
@@ -46,13 +46,13 @@ BEGIN
    CROSS JOIN generate_series(lower(u.r), upper(u.r) - 1) n
    CROSS JOIN LATERAL (
       SELECT coalesce((SELECT c.job_id
-                         FROM redriven_records c
-                        WHERE _row.is_redriven AND c.log_id = _row.log_id AND c.partition = _row.partition
+                         FROM job_copies c
+                        WHERE _row.has_copy AND c.log_id = _row.log_id AND c.partition = _row.partition
                           AND c.group_id = _row.group_id AND c.record_offset = n), a.id) AS id
         FROM job_id_at(_row.log_id, _row.partition, n) a
       OFFSET 0) j
    WHERE j.id IS NOT NULL
-     AND (_row.is_redriven  -- a deleted record gets no dead letter
+     AND (_row.has_copy  -- a deleted record gets no dead letter
           OR n >= (SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _row.log_id AND p.partition = _row.partition))
       ON CONFLICT (log_id, job_id, group_id) DO UPDATE
      SET (outcome, attempts, error) = ('dead', excluded.attempts, excluded.error),
@@ -66,9 +66,9 @@ BEGIN
       '__dlq.errors.group', (SELECT g.name FROM group_definitions g WHERE g.group_id = _row.group_id),
       '__dlq.errors.delivery.count', _row.delivery_count,
       '__dlq.errors.message', _error)),
-    true, CASE WHEN _row.is_redriven THEN _row.group_id END);
-  IF _row.is_redriven THEN
-    PERFORM forget_redriven_records(_row, _offsets);
+    true, CASE WHEN _row.has_copy THEN _row.group_id END);
+  IF _row.has_copy THEN
+    PERFORM forget_job_copies(_row, _offsets);
   END IF;
 END
 $$;
@@ -332,7 +332,7 @@ $$;
 -- Arguments: _suffix   as in dead_letter_topic();
 --            _headers  additional headers, encoded by header_block();
 --            _is_redrivable  also add the headers with each record's offset, ID and signature;
---            _redriven_to    a group ID: copy from its redriven_records instead of the log.
+--            _redriven_to    a group ID: copy from its job_copies instead of the log.
 -- Errors:    as dead_letter_topic() and check_log_not_removed().
 -- Tables:    record_batches, partition_states, outbox_relay_idle (read), outbox_records (written), and as
 --            dead_letter_topic() and append().
@@ -372,7 +372,7 @@ BEGIN
     SELECT r.record_offset, r.unix_ms, r.byte_count, r.key, r.payload, r.event_type, r.metadata, r.headers,
            r.schema_version, r.aggregate_version, r.event_id, r.payload_digest,
            r.job_id
-      FROM redriven_records r
+      FROM job_copies r
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _redriven_to
        AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset
      ORDER BY 1

@@ -75,7 +75,7 @@ $$;
 -- queue_faults (private): returns each rule that a row of queue_deliveries, a note or a position breaks.
 --
 -- Returns:   invariant  the rule; first_offset  of the row, or NULL.
--- Tables:    queue_deliveries, queue_positions, queue_changes, redriven_records, job_outcomes (read).
+-- Tables:    queue_deliveries, queue_positions, queue_changes, job_copies, job_outcomes (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_faults()
 RETURNS TABLE (log_id bigint, partition int, group_id bigint, first_offset bigint, invariant text)
 LANGUAGE plpgsql STABLE
@@ -113,9 +113,9 @@ BEGIN
        d.leased_until IS NULL AND d.available_at = '-infinity' AND d.delivery_count = 0 AND upper(d.offsets) = d.first_offset + 1),
       ('a leased delivery has a holder and an attempt, and is not blocked', d.state = 'leased',
        d.holder IS NOT NULL AND d.delivery_count >= 1 AND NOT d.is_blocked),
-      ('a redriven delivery has its records, unless they are erased', d.is_redriven,
-       d.is_redriven AND (d.log_id, d.partition, d.group_id, lower(d.offsets)) IN (
-         SELECT v.log_id, v.partition, v.group_id, v.record_offset FROM redriven_records v
+      ('a redriven delivery has its records, unless they are erased', d.has_copy,
+       d.has_copy AND (d.log_id, d.partition, d.group_id, lower(d.offsets)) IN (
+         SELECT v.log_id, v.partition, v.group_id, v.record_offset FROM job_copies v
           UNION ALL
          SELECT o.log_id, o.partition, o.group_id, o.record_offset FROM job_outcomes o WHERE o.error = erased_job_error())),
 
@@ -127,7 +127,7 @@ BEGIN
       ('the end of a backoff is in backoff_ends, or has a note', d.state = 'backoff' AND NOT d.is_blocked,
        d.available_at <@ (p.backoff_ends + k.noted_backoffs)),
       ('a delivery is below next_offset', NOT p.has_note, upper(d.offsets) <= p.next_offset),
-      ('a delivery is at or above rows_from', NOT d.is_redriven, d.first_offset >= p.rows_from),
+      ('a delivery is at or above rows_from', NOT d.has_copy, d.first_offset >= p.rows_from),
       ('no delivery is wider than widest_row', NOT p.has_note, upper(d.offsets) - d.first_offset <= p.widest_row),
       ('no lease expires before next_expiry, unless a check follows', d.state = 'leased',
        d.leased_until >= p.next_expiry OR p.next_expiry <= p.moved_at + lease_check_interval()),

@@ -118,7 +118,7 @@ $$;
 -- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and one of its topics;
 --            _may_write  whether the client may write to the topic, and so releases the job's idempotency key.
 -- Returns:   whether the job is cancelled, now or since earlier.
--- Tables:    job_outcomes, queue_deliveries, redriven_records (written), delayed_records (locked), and as find_job() and
+-- Tables:    job_outcomes, queue_deliveries, job_copies (written), delayed_records (locked), and as find_job() and
 --            flush_outbox().
 --
 -- A job moves from delayed_records through the outbox and the log to queue_deliveries. Each round tries to hold it where
@@ -168,8 +168,8 @@ BEGIN
     END IF;
   END LOOP;
 
-  IF _row.is_redriven THEN
-    PERFORM forget_redriven_records(_row, _row.offsets);
+  IF _row.has_copy THEN
+    PERFORM forget_job_copies(_row, _row.offsets);
   END IF;
   INSERT INTO job_outcomes AS o (log_id, job_id, group_id, partition, record_offset, outcome, attempts, error, releases_key)
   VALUES (_topic.log_id, _id, _group.group_id, _job.partition, _job."offset", 'cancelled', _job.attempts,

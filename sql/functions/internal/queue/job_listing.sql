@@ -188,19 +188,19 @@ BEGIN
     _offsets := int8multirange(int8range(CASE WHEN _part.partition = _partition THEN _offset END, NULL));
     RETURN QUERY
     WITH examined AS MATERIALIZED (  -- the rows do not overlap, so their offsets follow in order
-      SELECT r.state, r.attempts, r.error, r.until, r.is_redriven, generate_series(lower(u.r), upper(u.r) - 1) AS record_offset
-        FROM (SELECT s.*, d.is_redriven, d.offsets
+      SELECT r.state, r.attempts, r.error, r.until, r.has_copy, generate_series(lower(u.r), upper(u.r) - 1) AS record_offset
+        FROM (SELECT s.*, d.has_copy, d.offsets
                 FROM deliveries_from(_group_id, _log_id, _part.partition, coalesce(lower(_offsets), 0), _state, _count) d,
                      delivery_state(d, statement_timestamp()) s) r
        CROSS JOIN LATERAL unnest(r.offsets * _offsets) AS u (r)
        LIMIT _count
     ), stored AS (
       SELECT j.*
-        FROM (SELECT e.is_redriven, range_agg(int8range(e.record_offset, e.record_offset + 1)) AS offsets
+        FROM (SELECT e.has_copy, range_agg(int8range(e.record_offset, e.record_offset + 1)) AS offsets
                 FROM examined e
-               WHERE e.is_redriven OR e.record_offset >= _part.earliest_offset
-               GROUP BY e.is_redriven) o
-       CROSS JOIN LATERAL queued_jobs(_group_id, _log_id, _part.partition, o.offsets, o.is_redriven) j
+               WHERE e.has_copy OR e.record_offset >= _part.earliest_offset
+               GROUP BY e.has_copy) o
+       CROSS JOIN LATERAL queued_jobs(_group_id, _log_id, _part.partition, o.offsets, o.has_copy) j
     )
     SELECT CASE WHEN j.record_offset IS NOT NULL
                 THEN job_details_of(_id => j.id, _state => e.state, _event_type => j.event_type, _attempts => e.attempts,
@@ -221,7 +221,7 @@ $$;
 -- deliveries_from (private): returns the first _count rows of a queue's partition that end after _offset, in order.
 --
 -- Arguments: _state  as in scan_deliveries().
--- Tables:    queue_deliveries, redriven_records (read), and as deliveries_within().
+-- Tables:    queue_deliveries, job_copies (read), and as deliveries_within().
 --
 -- The bounds have no common order, so a page from them reads and sorts all rows. With a million jobs in a backoff, that took
 -- 1.6 s for each page. The primary key has the order, but under an old snapshot it also has every settled job. It is therefore used
@@ -257,7 +257,7 @@ BEGIN
 
   _first := greatest(
     coalesce((SELECT d.first_offset FROM delivery_before(_group_id, _log_id, _partition, _offset) d), _offset),
-    CASE WHEN NOT EXISTS (SELECT FROM redriven_records r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id)
+    CASE WHEN NOT EXISTS (SELECT FROM job_copies r WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id)
          THEN _position.rows_from END);
   IF _state = 'scheduled' THEN
     RETURN QUERY

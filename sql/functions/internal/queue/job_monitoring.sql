@@ -96,7 +96,7 @@ $$;
 -- Returns:   no rows unless the group is a queue of the topic. Otherwise a row for each partition:
 --            waiting, taken, next_lease_expiry, delayed, oldest_waiting_at  as in the view queues;
 --            first_offset, retrying, postponed  as in count_deliveries(); due  as in count_unappended_jobs().
--- Tables:    group_definitions, topic_definitions, partition_states, queue_positions, job_outcomes, redriven_records (read),
+-- Tables:    group_definitions, topic_definitions, partition_states, queue_positions, job_outcomes, job_copies (read),
 --            and as count_deliveries(), count_unappended_jobs(), next_jobs() and append_time_at().
 --
 -- SECURITY DEFINER and granted to readers because the public views call it.
@@ -121,7 +121,7 @@ BEGIN
                CASE WHEN f.first_waiting >= p.earliest_offset
                     THEN (SELECT a.appended_at FROM append_time_at(_log_id, p.partition, f.first_waiting) a)
                     ELSE (SELECT record_timestamp(r.unix_ms)  -- a redriven job can outlive its record
-                            FROM redriven_records r
+                            FROM job_copies r
                            WHERE r.log_id = _log_id AND r.partition = p.partition AND r.group_id = _group_id
                              AND r.record_offset = f.first_waiting AND f.first_waiting IS NOT NULL) END),
          d.first_offset, d.retrying, d.postponed, coalesce(u.due, 0)
@@ -301,8 +301,8 @@ AS $$
     FROM pgcursus_internal.partition_states p
    CROSS JOIN LATERAL pgcursus_internal.current_deliveries(_group_id, _log_id, p.partition) d
    CROSS JOIN LATERAL pgcursus_internal.delivery_state(d, statement_timestamp()) s
-   CROSS JOIN LATERAL pgcursus_internal.queued_jobs(_group_id, _log_id, d.partition, d.offsets, d.is_redriven) j
-   WHERE 'delivered' = ANY (_parts) AND p.log_id = _log_id AND (d.is_redriven OR j.record_offset >= p.earliest_offset)
+   CROSS JOIN LATERAL pgcursus_internal.queued_jobs(_group_id, _log_id, d.partition, d.offsets, d.has_copy) j
+   WHERE 'delivered' = ANY (_parts) AND p.log_id = _log_id AND (d.has_copy OR j.record_offset >= p.earliest_offset)
    UNION ALL
   SELECT j.id, 'waiting', 0, NULL, NULL, p.partition, j.record_offset, j.key, j.payload, j.created_at, j.event_type,
          j.metadata, j.headers

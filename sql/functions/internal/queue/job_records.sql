@@ -8,7 +8,7 @@
 --   visible_offsets() returns the offsets of deliverable records, without reading their payloads. next_jobs() omits those that the
 --   queue has cancelled. claim_next_jobs() first takes the cancellation locks, for a caller that moves the position.
 --
---   logged_jobs() and queued_jobs() then read the records at such offsets. A redriven job is read from redriven_records, because
+--   logged_jobs() and queued_jobs() then read the records at such offsets. A redriven job is read from job_copies, because
 --   the log may no longer have it.
 --
 -- Invariants
@@ -96,15 +96,15 @@ $$;
 
 -- erased_while_running: returns those of some offsets of a leased row whose jobs erase() has removed.
 --
--- Tables:    job_outcomes, redriven_records (read).
+-- Tables:    job_outcomes, job_copies (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.erased_while_running(_row pgcursus_internal.queue_deliveries, _offsets int8multirange)
 RETURNS int8multirange
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  IF _row.is_redriven THEN  -- its offset may be that of another record
+  IF _row.has_copy THEN  -- its offset may be that of another record
     RETURN _offsets - (SELECT coalesce(range_agg(int8range(r.record_offset, r.record_offset + 1)), '{}')
-                         FROM redriven_records r
+                         FROM job_copies r
                         WHERE r.log_id = _row.log_id AND r.partition = _row.partition AND r.group_id = _row.group_id
                           AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets));
   END IF;
@@ -210,9 +210,9 @@ $$;
 
 -- queued_jobs: as logged_jobs(), for offsets of a row of queue_deliveries, which may have been redriven.
 --
--- Tables:    redriven_records (read), and as logged_jobs().
+-- Tables:    job_copies (read), and as logged_jobs().
 CREATE OR REPLACE FUNCTION pgcursus_internal.queued_jobs(
-  _group_id bigint, _log_id bigint, _partition int, _offsets int8multirange, _is_redriven boolean)
+  _group_id bigint, _log_id bigint, _partition int, _offsets int8multirange, _has_copy boolean)
 RETURNS TABLE (
   record_offset bigint, id bigint, key bytea, payload bytea, created_at timestamptz, event_type text, metadata text,
   headers jsonb, byte_count int)
@@ -221,12 +221,12 @@ AS $$
 DECLARE
   _range int8range;
 BEGIN
-  IF _is_redriven THEN
+  IF _has_copy THEN
     RETURN QUERY
     SELECT r.record_offset, r.job_id, r.key, r.payload,
            coalesce(record_timestamp(r.unix_ms), now()), r.event_type, r.metadata,
            other_headers(r.headers, r.event_type, r.schema_version, r.aggregate_version, r.metadata), r.byte_count
-      FROM redriven_records r
+      FROM job_copies r
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
        AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset
      ORDER BY r.record_offset;

@@ -38,7 +38,7 @@ $$;
 
 -- find_job: returns the state of a job in a queue; see job_status().
 --
--- Tables:    job_outcomes, queue_positions, queue_deliveries, redriven_records (read), and as locate_record() and
+-- Tables:    job_outcomes, queue_positions, queue_deliveries, job_copies (read), and as locate_record() and
 --            visible_offsets().
 --
 -- An acknowledgement leaves no row, so a job is completed only if every other way past the position is ruled out. It is
@@ -68,9 +68,9 @@ BEGIN
   -- A job that is redriven after the topic was re-created has the offset of another record.
   SELECT d.* INTO _delivery
     FROM delivery_at(_group_id, _log_id, _job.partition, _job."offset") d
-   WHERE CASE WHEN NOT d.is_redriven THEN _record.state = 'appended'
+   WHERE CASE WHEN NOT d.has_copy THEN _record.state = 'appended'
               ELSE EXISTS (SELECT
-                             FROM redriven_records r
+                             FROM job_copies r
                             WHERE r.log_id = _log_id AND r.partition = _job.partition AND r.group_id = _group_id
                               AND r.record_offset = _job."offset" AND r.job_id = _id) END;
 
@@ -155,9 +155,9 @@ BEGIN
       FROM partition_states p
       LEFT JOIN LATERAL delivery_at(_group.group_id, _log_id, p.partition, _state."offset") d ON true
      CROSS JOIN LATERAL queued_jobs(_group.group_id, _log_id, p.partition,
-                                    int8multirange(int8range(_state."offset", _state."offset" + 1)), d.is_redriven IS TRUE) j
+                                    int8multirange(int8range(_state."offset", _state."offset" + 1)), d.has_copy IS TRUE) j
      WHERE p.log_id = _log_id AND p.partition = _state.partition AND j.id = _id
-       AND (d.is_redriven OR _state."offset" >= p.earliest_offset);
+       AND (d.has_copy OR _state."offset" >= p.earliest_offset);
   END IF;
 
   IF _state.state = 'dead' THEN  -- the dead letter can outlive the record

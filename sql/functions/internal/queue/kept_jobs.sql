@@ -5,7 +5,7 @@
 --   jobs after it are settled meanwhile, but retention can only remove the start of a log.
 --
 -- Design
---   keep_jobs() copies such a job into redriven_records, and marks its row of queue_deliveries. From then on it is delivered
+--   keep_jobs() copies such a job into job_copies, and marks its row of queue_deliveries. From then on it is delivered
 --   like a redriven dead letter, and no longer needs its record. It keeps its offset, ID, attempts, backoff and lease. A kept job
 --   is told from a redriven one by its copy, which names no dead letter.
 --
@@ -44,7 +44,7 @@ BEGIN
   _firsts := ARRAY(SELECT d.first_offset
                      FROM queue_position(_group_id, _log_id, _partition) q
                     CROSS JOIN LATERAL deliveries_in(q, int8multirange(int8range(least(q.rows_from, _end), _end))) d
-                    WHERE NOT d.is_redriven AND lower(d.offsets) < _end AND (_short @> d.leased_until) IS NOT TRUE
+                    WHERE NOT d.has_copy AND lower(d.offsets) < _end AND (_short @> d.leased_until) IS NOT TRUE
                     LIMIT job_chunk_count());
   IF _firsts <> '{}' THEN
     _position := try_lock_jobs(_group_id, _log_id, _partition);
@@ -53,7 +53,7 @@ BEGIN
     RETURN _changed;
   END IF;
 
-  FOR _row IN SELECT d.* FROM lock_deliveries(_position, _firsts) d WHERE NOT d.is_redriven AND (_short @> d.leased_until) IS NOT TRUE LOOP
+  FOR _row IN SELECT d.* FROM lock_deliveries(_position, _firsts) d WHERE NOT d.has_copy AND (_short @> d.leased_until) IS NOT TRUE LOOP
     _bytes := _bytes + copy_delivery(_row, _end, coalesce(_overdue_since, _now));
     _changed := _changed + 1;
     EXIT WHEN _bytes >= job_chunk_bytes();
@@ -63,7 +63,7 @@ BEGIN
   _position.rows_from := coalesce((SELECT d.first_offset
                                      FROM queue_deliveries d
                                     WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id
-                                      AND d.first_offset >= _position.rows_from AND NOT d.is_redriven
+                                      AND d.first_offset >= _position.rows_from AND NOT d.has_copy
                                     ORDER BY d.first_offset
                                     LIMIT 1), _position.next_offset);
   PERFORM store_queue_position(_position);
@@ -74,7 +74,7 @@ $$;
 -- drop_kept_jobs: removes the kept jobs below an offset of a partition from all its queues, for a trim.
 --
 -- Errors:    lock_not_available while a queue is being reset or deleted: try again.
--- Tables:    queue_deliveries, redriven_records, job_outcomes (written), group_definitions (read).
+-- Tables:    queue_deliveries, job_copies, job_outcomes (written), group_definitions (read).
 --
 -- It waits for a transaction that is settling one of them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.drop_kept_jobs(_log_id bigint, _partition int, _end bigint)
@@ -88,7 +88,7 @@ DECLARE
 BEGIN
   FOR _queue IN
     SELECT g.group_id, g.name, range_agg(int8range(r.record_offset, r.record_offset + 1)) AS offsets, array_agg(r.job_id) AS job_ids
-      FROM redriven_records r
+      FROM job_copies r
       JOIN group_definitions g USING (group_id)
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.record_offset < _end AND r.letter_offset IS NULL
      GROUP BY g.group_id, g.name
@@ -107,7 +107,7 @@ BEGIN
            FOR UPDATE
       LOOP
         PERFORM remove_delivery(_row);
-        PERFORM forget_redriven_records(_row, _row.offsets * _queue.offsets);
+        PERFORM forget_job_copies(_row, _row.offsets * _queue.offsets);
         _row.offsets := _row.offsets - _queue.offsets;
         _row.first_offset := lower(_row.offsets);
         PERFORM insert_delivery(_row) WHERE NOT isempty(_row.offsets);
@@ -123,7 +123,7 @@ $$;
 --
 -- Returns:   the number of jobs.
 -- Errors:    none.
--- Tables:    group_definitions, topic_definitions, partition_states, redriven_records (read), and as expire_copied_deliveries().
+-- Tables:    group_definitions, topic_definitions, partition_states, job_copies (read), and as expire_copied_deliveries().
 --
 -- A redriven job has a limit only in the queue of a reader, and only once its record is gone. The partitions are chosen at
 -- random, so that locked ones cannot keep it from the others.
@@ -146,7 +146,7 @@ BEGIN
       JOIN partition_states p ON p.log_id = t.log_id AND l.kept_ms IS NOT NULL
      CROSS JOIN LATERAL (
         SELECT ARRAY(SELECT r.record_offset
-                       FROM redriven_records r
+                       FROM job_copies r
                       WHERE r.log_id = p.log_id AND r.partition = p.partition AND r.group_id = g.group_id
                         AND r.copied_at + interval '1 millisecond' * CASE WHEN r.letter_offset IS NULL THEN l.kept_ms
                                                                           WHEN r.record_offset < p.earliest_offset THEN l.redriven_ms END <= _now
@@ -184,7 +184,7 @@ RETURN 16777216::bigint;
 -- copy_delivery (private): replaces a locked row of queue_deliveries by one whose jobs below _end have copies, and one with the rest.
 --
 -- Returns:   the size of the copies.
--- Tables:    queue_deliveries, redriven_records, job_outcomes (written), and as visible_offsets() and stored_records().
+-- Tables:    queue_deliveries, job_copies, job_outcomes (written), and as visible_offsets() and stored_records().
 --
 -- Records that were deleted or aborted are dropped, as a worker would drop them.
 CREATE OR REPLACE FUNCTION pgcursus_internal.copy_delivery(_row pgcursus_internal.queue_deliveries, _end bigint, _copied_at timestamptz)
@@ -202,11 +202,11 @@ BEGIN
   _row := without_record_copy(_row);
   _row.offsets := _rest.offsets * _seen.offsets;
   _row.is_prefetched := false;
-  _row.is_redriven := true;
+  _row.has_copy := true;
   IF NOT isempty(_row.offsets) THEN
     PERFORM insert_delivery(_row);
     WITH copies AS (
-      INSERT INTO redriven_records AS c
+      INSERT INTO job_copies AS c
       SELECT _row.log_id, _row.partition, _row.group_id, r.record_offset, NULL, NULL, r.unix_ms, r.byte_count, r.key, r.payload,
              r.event_type, r.metadata, r.headers, r.schema_version, r.aggregate_version, r.event_id, r.payload_digest, j.id, _copied_at
         FROM stored_records(_row.log_id, _row.partition, _row.offsets) r, job_id_at(_row.log_id, _row.partition, r.record_offset) j
@@ -250,7 +250,7 @@ BEGIN
       FROM lock_deliveries(_position, ARRAY(SELECT DISTINCT a.first_offset
                                               FROM unnest(_offsets) AS u (n), delivery_at(_group_id, _log_id, _partition, u.n) a
                                              ORDER BY 1)) d
-     WHERE d.is_redriven
+     WHERE d.has_copy
   LOOP
     PERFORM remove_delivery(_row);
     PERFORM dead_letter_records(_row, _row.offsets, concat_ws('; last error: ', 'not settled before retention', _row.last_error));

@@ -231,7 +231,7 @@ BEGIN
       SELECT n.n, j.key
         FROM unnest(_offsets) AS u (r)
        CROSS JOIN generate_series(lower(u.r), upper(u.r) - 1) AS n (n)
-        FULL JOIN queued_jobs(_row.group_id, _row.log_id, _row.partition, _offsets, _row.is_redriven) j ON j.record_offset = n.n
+        FULL JOIN queued_jobs(_row.group_id, _row.log_id, _row.partition, _offsets, _row.has_copy) j ON j.record_offset = n.n
     LOOP
       _row.offsets := int8multirange(int8range(_row.first_offset, _row.first_offset + 1));
       _row.order_key := order_key_of(_row.group_id, _row.log_id, _row.partition, _row.first_offset, _key);

@@ -15,7 +15,7 @@
 -- Invariants
 --   * drop_deleted_jobs() skips a partition instead of waiting for the lock of the group or the partition.
 --   * A running job keeps its row without the copy of its record, so its worker can still settle it. Jobs in
---     redriven_records are not dropped here (deleted_deliveries()).
+--     job_copies are not dropped here (deleted_deliveries()).
 --   * forget_job_states() keeps an outcome while the job has a copy, or while its letter_from is still in the
 --     dead-letter topic. expire_job_states() returns to such a partition every hour.
 
@@ -138,7 +138,7 @@ $$;
 --
 -- Arguments: _kept  the offsets whose records may still exist.
 -- Returns:   the number of rows deleted.
--- Tables:    record_ids, job_outcomes, published_keys (written), partition_states, topic_definitions, redriven_records (read).
+-- Tables:    record_ids, job_outcomes, published_keys (written), partition_states, topic_definitions, job_copies (read).
 --
 -- The outcome of a dead or redriven job outlives its record for as long as the dead letter or its copy does. A later
 -- call removes it.
@@ -166,7 +166,7 @@ BEGIN
                FROM job_outcomes j
               WHERE j.log_id = _log_id AND j.partition = _partition AND j.record_offset >= _from AND j.record_offset < _end
                 AND NOT _kept @> j.record_offset AND (j.letter_from >= _first_letter) IS NOT TRUE
-                AND NOT EXISTS (SELECT FROM redriven_records r
+                AND NOT EXISTS (SELECT FROM job_copies r
                                  WHERE r.log_id = j.log_id AND r.partition = j.partition AND r.group_id = j.group_id
                                    AND r.record_offset = j.record_offset
                                 OFFSET 0)
@@ -229,7 +229,7 @@ AS $$
     FROM pgcursus_internal.queue_deliveries d
    WHERE d.log_id = _position.log_id AND d.partition = _position.partition AND d.group_id = _position.group_id
      AND d.first_offset >= _position.rows_from AND d.first_offset < least(_position.next_offset, _earliest)
-     AND lower(d.offsets) < _earliest AND NOT d.is_redriven
+     AND lower(d.offsets) < _earliest AND NOT d.has_copy
      AND ((pgcursus_internal.lease_end(d) > statement_timestamp()) IS NOT TRUE
           OR num_nonnulls(d.key, d.payload, d.event_type, d.metadata, d.headers, d.last_error) > 0)
    ORDER BY d.first_offset

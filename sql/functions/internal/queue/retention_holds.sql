@@ -116,7 +116,7 @@ BEGIN
                            WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = g.group_id
                              AND d.first_offset >= greatest(q.rows_from, p.earliest_offset - q.widest_row)
                              AND d.first_offset < least(q.next_offset, _end)
-                             AND NOT d.is_redriven AND upper(d.offsets) > p.earliest_offset
+                             AND NOT d.has_copy AND upper(d.offsets) > p.earliest_offset
                            ORDER BY d.first_offset
                            LIMIT 1),
                          CASE WHEN n.next_offset < _end
@@ -144,7 +144,7 @@ $$;
 -- queue_held_bytes: returns the space that each queue keeps although retention or compaction is due for it.
 --
 -- Returns:   a row for each queue that keeps any. A partition that several queues hold counts for each of them, and as a whole.
--- Tables:    queue_holds, cleaner_states, redriven_records, group_definitions, topic_definitions (read).
+-- Tables:    queue_holds, cleaner_states, job_copies, group_definitions, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_held_bytes()
 RETURNS TABLE (name text, bytes bigint)
 LANGUAGE plpgsql STABLE
@@ -156,7 +156,7 @@ BEGIN
             FROM (SELECT DISTINCT o.group_id, o.log_id, o.partition FROM queue_holds o) h
             JOIN cleaner_states u USING (log_id, partition)
            UNION ALL
-          SELECT r.group_id, r.log_id, sum(r.byte_count) FROM redriven_records r GROUP BY r.group_id, r.log_id) b
+          SELECT r.group_id, r.log_id, sum(r.byte_count) FROM job_copies r GROUP BY r.group_id, r.log_id) b
     JOIN group_definitions g ON g.group_id = b.group_id AND g.registered
     JOIN topic_definitions t ON t.log_id = b.log_id
    GROUP BY g.name;
@@ -188,7 +188,7 @@ $$;
 --
 -- Arguments: _end  the first offset that the trim keeps.
 -- Returns:   a JSON object; NULL if there are none.
--- Tables:    group_definitions, redriven_records (read), and as current_deliveries() and unsettled_queues().
+-- Tables:    group_definitions, job_copies (read), and as current_deliveries() and unsettled_queues().
 CREATE OR REPLACE FUNCTION pgcursus_internal.count_unsettled_jobs(_log_id bigint, _partition int, _end bigint)
 RETURNS jsonb
 LANGUAGE sql STABLE
@@ -199,11 +199,11 @@ AS $$
             FROM (SELECT q.name, greatest(_end - q.next_offset, 0) + (
                            SELECT coalesce(sum(count_offsets(d.offsets * int8multirange(int8range(q.first_offset, _end)))), 0)
                              FROM current_deliveries(q.group_id, _log_id, _partition) d
-                            WHERE d.first_offset < _end AND NOT d.is_redriven) AS jobs
+                            WHERE d.first_offset < _end AND NOT d.has_copy) AS jobs
                     FROM unsettled_queues(_log_id, _partition, _end) q
                    UNION ALL
                   SELECT g.name, 1
-                    FROM redriven_records r
+                    FROM job_copies r
                     JOIN group_definitions g USING (group_id)
                    WHERE r.log_id = _log_id AND r.partition = _partition AND r.record_offset < _end AND r.letter_offset IS NULL) j
            GROUP BY j.name) s
@@ -327,7 +327,7 @@ BEGIN
   END IF;
   _seen := claim_next_jobs(_group_id, _log_id, _partition, _position.next_offset, _end, job_chunk_count(), job_chunk_bytes());
   SELECT _log_id, _partition, _group_id, 0, false
-    INTO _row.log_id, _row.partition, _row.group_id, _row.delivery_count, _row.is_redriven;
+    INTO _row.log_id, _row.partition, _row.group_id, _row.delivery_count, _row.has_copy;
   PERFORM dead_letter_records(_row, _seen.offsets, _reason);
   _position.next_offset := _seen.next_offset;
   _position.rows_from := first_delivery_offset(_position);

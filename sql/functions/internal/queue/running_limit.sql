@@ -36,7 +36,7 @@
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_within_limit(
   _group_id bigint, _partitions pgcursus_internal.partition_work[], _holder text, _max_count bigint, _max_bytes bigint,
   _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings)
-RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
+RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, has_copy boolean, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
@@ -155,7 +155,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.acquire_and_claim(
   _group_id bigint, _partitions pgcursus_internal.partition_work[], _holder text, _max_count bigint, _max_bytes bigint,
   _lease_ms bigint, _from_end boolean, _timeout_ms int, _policy pgcursus_internal.queue_settings, _replaced bigint)
-RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, is_redriven boolean, wait_ms bigint)
+RETURNS TABLE (log_id bigint, partition int, offsets int8multirange, delivery_count int, has_copy boolean, wait_ms bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
@@ -167,7 +167,7 @@ DECLARE
   _running    record;
 BEGIN
   _policy.max_running := NULL;
-  FOR log_id, partition, offsets, delivery_count, is_redriven, wait_ms IN
+  FOR log_id, partition, offsets, delivery_count, has_copy, wait_ms IN
     SELECT * FROM acquire_across_partitions(_group_id, _partitions, _holder, _max_count, _max_bytes, _lease_ms, _from_end,
                                             _timeout_ms, _policy)
   LOOP

@@ -32,7 +32,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.share_member_acquire(
   _group text, _member text, _log_ids bigint[], _partitions int[], _max_count int, _max_bytes bigint,
   _from_end boolean, _timeout_ms int)
 RETURNS TABLE (
-  log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, is_redriven boolean,
+  log_id bigint, partition int, first_offset bigint, last_offset bigint, delivery_count int, has_copy boolean,
   wait_ms bigint, lease_ms bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -58,7 +58,7 @@ BEGIN
   PERFORM check_standbys();
   _group_id := lock_queue(_group, ARRAY(SELECT t.name FROM topic_definitions t WHERE t.log_id = ANY (_log_ids)));
   RETURN QUERY
-  SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.is_redriven, t.wait_ms, p.lease_ms
+  SELECT t.log_id, t.partition, lower(r.r), upper(r.r) - 1, t.delivery_count, t.has_copy, t.wait_ms, p.lease_ms
     FROM queue_policy(_group) p
    CROSS JOIN LATERAL acquire_across_partitions(
            _group_id, work_in_partitions(_group_id, _log_ids, _partitions, p), _member, _max_count, _max_bytes, p.lease_ms,

@@ -349,13 +349,13 @@ BEGIN
     SELECT _topic, _run.partition, j.record_offset, j.key, j.payload, j.created_at, j.event_type, j.metadata, j.headers,
            _run.delivery_count, format_receipt(_group_id, _run.log_id, _run.partition, j.record_offset, _holder), j.id,
            _policy.max_attempts
-      FROM queued_jobs(_group_id, _run.log_id, _run.partition, _run.offsets, _run.is_redriven) j
+      FROM queued_jobs(_group_id, _run.log_id, _run.partition, _run.offsets, _run.has_copy) j
      WHERE (j.headers ? 'pgcursus-undecoded-headers') IS NOT TRUE;
     GET DIAGNOSTICS _count = ROW_COUNT;
     IF _count < count_offsets(_run.offsets) THEN
       PERFORM acknowledge_records(_group_id, _run.log_id, _run.partition, _holder, ARRAY[j.record_offset], ARRAY[j.record_offset],
                                   '{reject}', NULL, 'the job has too many headers to be decoded')
-         FROM queued_jobs(_group_id, _run.log_id, _run.partition, _run.offsets, _run.is_redriven) j
+         FROM queued_jobs(_group_id, _run.log_id, _run.partition, _run.offsets, _run.has_copy) j
         WHERE j.headers ? 'pgcursus-undecoded-headers';
     END IF;
   END LOOP;
