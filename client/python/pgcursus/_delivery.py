@@ -16,6 +16,8 @@ import dataclasses
 import enum
 import time
 
+from psycopg.errors import LockNotAvailable
+
 from ._database import Row, seconds
 from ._job import RunningJob
 from ._options import WorkerOptions
@@ -126,6 +128,17 @@ class Settlement:
     due_at: float  # of the next try
     pid: int | None = None  # of the process that has run the job, if that outlived it
     is_uncommitted: bool = False  # the task has ended without committing its acknowledgement
+    error: Exception | None = None  # of the last try
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether it waits for another transaction, such as an erasure."""
+        return isinstance(self.error, LockNotAvailable) and not self.delivery.is_acknowledged
+
+    @property
+    def keeps_lease(self) -> bool:
+        """After other errors, the lease must expire, or the job would be held forever."""
+        return self.is_blocked or (self.error is None and not self.delivery.is_acknowledged)
 
 
 def must_run_alone(job: RunningJob, options: WorkerOptions) -> bool:

@@ -176,12 +176,15 @@ class Worker:
         self._healthy_at = max(self._healthy_at, self._supervisor.last_began_at)
         if problem is None:
             self._healthy_at = now
-        elif self._supervisor.is_running_jobs() or self._supervisor.is_stopping:
+        elif self._supervisor.is_running_jobs() or self._supervisor.is_stopping or self._has_blocked_outcome(now):
             return
         elif now - self._healthy_at > self._options.stall_timeout:
             log.critical("worker is exiting after %g s without progress: %s", self._options.stall_timeout, problem)
             self._supervisor.stop_at = now
             self._exit_status = 1
+
+    def _has_blocked_outcome(self, now: float) -> bool:
+        return any(each.is_blocked and now < each.delivery.lease.ends_at for each in self._supervisor.ended)
 
     def _find_problem(self, now: float) -> str | None:
         for since in self._db.unanswered_since, self._relay.unanswered_since:
@@ -295,6 +298,7 @@ class Worker:
         """Once a lease is due, those that are nearly due share its statement."""
         now = time.monotonic()
         held = self._supervisor.held_jobs()
+        held += [settlement.delivery for settlement in self._supervisor.ended if settlement.keeps_lease]
         if not any(delivery.lease.is_due(now) for delivery in held):
             return
         due = [delivery for delivery in held if delivery.lease.is_due(now + self._options.lease / 6)]
@@ -377,6 +381,7 @@ class Worker:
                 await self._db.query(delivery.queue._settle(delivery.job, settlement.outcome), lock_timeout_ms)
         except psycopg.Error as error:
             log.warning("could not %s %s: %s", action.value, delivery.job, error.diag.message_primary or error)
+            settlement.error = error
             if delivery.is_acknowledged and isinstance(error, LockNotAvailable):
                 settlement.is_uncommitted = True
                 self._supervisor.end_open_transaction(settlement)
@@ -545,6 +550,8 @@ class Worker:
             rows = await self._db.query(self._begin_take(queue, count))
         except psycopg.Error as error:
             message = str(error)
+            if isinstance(error, LockNotAvailable):
+                message = "lock timeout: an open transaction, such as an erasure or a migration, has locked it"
             if isinstance(error, (InvalidSchemaName, UndefinedObject, UndefinedFunction)):
                 message += f"\n{SETUP_HINT}"
             if isinstance(error, UndefinedFunction):

@@ -512,6 +512,18 @@ def test_a_killed_worker_leaves_no_task_running(app, task):
 # ---- connections ---------------------------------------------------------------------------------
 
 
+def test_a_job_that_ends_during_an_erasure_keeps_its_lease_until_it_is_acknowledged(app):
+    worker, job = app.start_blocked("block", f"--lease={SLOWNESS}", f"--stall-timeout={SLOWNESS}")
+    with app.db.transaction():
+        app.value("SELECT pgcursus.erase(%s, 'nobody'::text)", app.queue)
+        app.touch("continue")
+        app.wait_for_log("could not acknowledge")
+        app.value("SELECT pg_sleep(%s)", 2 * SLOWNESS)
+        assert worker.poll() is None
+    app.wait_for(job, "completed")
+    assert app.started() == [("blocked", 1)]
+
+
 def test_a_job_that_ends_during_an_outage_is_acknowledged_afterwards(app):
     _, job = app.start_blocked("block", "--lease=3600")
     with app.cut_off():
