@@ -2887,7 +2887,8 @@ CREATE TABLE transactional_id_counts (
   CONSTRAINT transactional_id_counts_pkey PRIMARY KEY (principal, slot, version)
 );
 
--- The results of consume() whose last record the statement has not fetched yet. No other transaction sees a row.
+-- The results of consume() that a transaction must fetch to the end before it commits. No other transaction sees
+-- a row.
 CREATE UNLOGGED TABLE unfetched_batches (
   -- See end_batch().
   id uuid NOT NULL DEFAULT gen_random_uuid(),
@@ -2895,6 +2896,8 @@ CREATE UNLOGGED TABLE unfetched_batches (
   group_name text NOT NULL,
   -- Likewise.
   record_count integer NOT NULL,
+  -- The statement has fetched the last record.
+  is_fetched boolean NOT NULL DEFAULT false,
   CONSTRAINT unfetched_batches_pkey PRIMARY KEY (id)
 ) WITH (vacuum_truncate=off);
 CREATE CONSTRAINT TRIGGER batch_was_fetched AFTER INSERT ON unfetched_batches DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION check_batch_was_fetched();

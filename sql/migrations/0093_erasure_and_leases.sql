@@ -20,11 +20,12 @@ COMMENT ON COLUMN pgcursus_internal.erased_batch.tombstones IS 'The tombstones t
 DROP FUNCTION IF EXISTS pgcursus_internal.erase_from_topic, pgcursus_internal.erase_unappended, pgcursus_internal.lock_for_erasure,
   pgcursus_internal.erase_jobs, pgcursus_internal.acknowledge_records;
 
--- The results of consume() whose last record the statement has not fetched yet. No other transaction sees a row.
+-- The results of consume() that a transaction must fetch to the end before it commits. No other transaction sees a row.
 CREATE UNLOGGED TABLE pgcursus_internal.unfetched_batches (
-  id           uuid NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY,  -- See end_batch().
-  group_name   text NOT NULL,                                        -- For the message.
-  record_count int  NOT NULL                                         -- Likewise.
+  id           uuid    NOT NULL DEFAULT gen_random_uuid() PRIMARY KEY,  -- See end_batch().
+  group_name   text    NOT NULL,                                        -- For the message.
+  record_count int     NOT NULL,                                        -- Likewise.
+  is_fetched   boolean NOT NULL DEFAULT false                           -- The statement has fetched the last record.
 ) WITH (vacuum_truncate = off);
 
 -- The trigger and the defaults of records() need these before the functions are installed, which gives them their bodies.

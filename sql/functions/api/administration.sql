@@ -107,7 +107,7 @@ $$;
 --            since, until  the range of append times, excluding until;
 --            preview       only count.
 --            One of key, offsets, since and until is required. Passing NULL as one of them is an error.
--- Returns:   one row: records  those that the view records had, that were in the outbox, or that only a queue still had;
+-- Returns:   one row: records  in the topic or the outbox, and the jobs that have outlived their records;
 --            delayed  the delayed records that were published and are due between since and until; dead_letters.
 -- Example:   SELECT * FROM pgcursus.erase('orders', key => 'customer-7', preview => true);
 -- Errors:    undefined_object for an unknown topic; insufficient_privilege if an ACL denies deleting its records;

@@ -40,10 +40,11 @@
 -- waited longest.
 --
 -- Every returned row counts as consumed, even if WHERE discards it. If the statement stops before the last row, because of
--- LIMIT, EXISTS or SELECT INTO, the commit fails. That is not noticed after ORDER BY, which fetches all rows, with WITH
--- ORDINALITY, or if an argument contains a subquery or a volatile function.
+-- LIMIT, EXISTS or SELECT INTO, the commit fails. So does COMMIT inside a loop over the rows. Neither is noticed where
+-- PostgreSQL has fetched all rows first: for ORDER BY, WITH ORDINALITY or ROWS FROM, for a function of your own that returns
+-- them, or if an argument contains a subquery or a volatile function.
 --
--- A group never repeats or skips records unnoticed. Its offsets do not expire, and if they are deleted, or retention
+-- A group never loses its position unnoticed. Its offsets do not expire, and if they are deleted, or retention
 -- removes records that it has not consumed, the function fails until commit_offset() or reset_offset() has moved it.
 --
 -- A group has either protocol members or SQL workers. A join waits for all workers' transactions, and workers are then

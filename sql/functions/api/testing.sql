@@ -93,12 +93,14 @@ $$;
 -- It removes records, whether relayed, pending or delayed, and committed offsets, queue state, idempotency keys and
 -- dead letters. Offsets restart at 0. Topic settings, ACLs, outbox() triggers, schedules and retry policies stay. A
 -- rollback undoes the reset.
-CREATE OR REPLACE FUNCTION pgcursus.reset_topics(VARIADIC topics text[] DEFAULT NULL)
+CREATE OR REPLACE FUNCTION pgcursus.reset_topics(VARIADIC topics text[] DEFAULT ARRAY[pgcursus_internal.omitted()])
 RETURNS int
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  RETURN pgcursus_internal.reset_topics_as(pgcursus_internal.caller_ticket(), topics);
+  RETURN pgcursus_internal.reset_topics_as(
+    pgcursus_internal.caller_ticket(),
+    CASE WHEN topics[1] OPERATOR(pg_catalog.=) pgcursus_internal.omitted() THEN NULL ELSE coalesce(topics, '{}') END);
 END
 $$;
 

@@ -73,6 +73,7 @@ SELECT is((SELECT payload_text FROM records WHERE topic = 't.dlq'), 'a', 'dead_l
 SELECT count(*) FROM take('workers', 't') \g /dev/null
 SELECT publish('t', payload => 'staged'), publish('t', payload => 'late', deliver_at => '2999-01-01+00') \g /dev/null
 SELECT throws_ok($$SELECT reset_topics('t', 'none')$$, '42704', NULL, 'reset_topics_rejects_an_unknown_topic');
+SELECT is(reset_topics(VARIADIC NULL::text[]), 0, 'a_null_list_resets_nothing');
 SELECT is(reset_topics('t'), 2, 'a_reset_includes_the_dead_letter_topic');
 SELECT is(current_setting('lock_timeout'), (SELECT reset_val FROM pg_settings WHERE name = 'lock_timeout'),
           'a_reset_keeps_the_lock_timeout');

@@ -168,7 +168,8 @@ BEGIN
       _job := _letter;
     END IF;
   END IF;
-  SELECT (_state).* INTO _job.id, _job.state, _job.attempts, _job.error, _job.until, _job.partition, _job."offset";
+  SELECT _state.id, _state.state, _state.attempts, _state.error, _state.until, _state.partition, _state."offset"
+    INTO _job.id, _job.state, _job.attempts, _job.error, _job.until, _job.partition, _job."offset";
   RETURN _job;
 END
 $$;
