@@ -50,7 +50,7 @@ DECLARE
   _result text;
 BEGIN
   PERFORM pg_temp.prepare(_topic, _is_ordered);
-  RETURN NEXT is(pg_temp.tables_with('zzz'), 'job_outcomes queue_deliveries record_batches job_copies', _topic || ': copies exist');
+  RETURN NEXT is(pg_temp.tables_with('zzz'), 'job_copies job_outcomes queue_deliveries record_batches', _topic || ': copies exist');
   FOREACH _result IN ARRAY '{true,false}'::text[] LOOP
     EXECUTE format('SELECT e::text FROM erase(%L, %s, preview => %s) e', _topic, _arguments, _result) INTO _result;
     _counts := _counts || _result;

@@ -17,7 +17,8 @@ SELECT truncate_topic('t', revision) FROM topic_definition('t') \g /dev/null
 SELECT pg_temp.fill('t', 3), pg_temp.tier() \g /dev/null
 SELECT is(pg_temp.step('s'), '6', 'and_those_of_a_truncated_topic');
 
-SELECT pg_temp.fill('t', 1), remove_offsets('connect-s', ARRAY[log_id], '{0}') FROM topic_definition('t') \g /dev/null
+SELECT pause_connector('s') \g /dev/null
+SELECT pg_temp.fill('t', 1), remove_offsets('connect-s', ARRAY[log_id], '{0}'), resume_connector('s') FROM topic_definition('t') \g /dev/null
 SELECT trim_partition(log_id, 0, 6), pg_temp.tier() FROM topic_definition('t') \g /dev/null
 SELECT is(pg_temp.tiers('t'), '6 8 8 8', 'deleting_its_offset_lets_the_records_be_offloaded');
 

@@ -15,7 +15,7 @@ static void commit(PGresult *rows) {
 
 /* Four brokers, of which the first `alive` are alive. PostgreSQL allows 97 connections. */
 static PGresult *list(unsigned alive) {
-  PGresult *rows = db_fixture_result(10);
+  PGresult *rows = db_fixture_result(11);
   for (int i = 0; i < 4; i++) {
     const char id[] = {'n', (char)('0' + i), '\0'};
     db_fixture_set_bytes(rows, i, 0, slice_text(id));
@@ -27,6 +27,7 @@ static PGresult *list(unsigned alive) {
     db_fixture_set_int4(rows, i, 6, 1);
     db_fixture_set_bytes(rows, i, 8, slice_text("default"));
     db_fixture_set_int4(rows, i, 9, in_use);
+    db_fixture_set_int4(rows, i, 10, 1);
   }
   return rows;
 }
