@@ -102,6 +102,9 @@ def rejection(connection, function, topic, settings):
 
 
 def assert_same_rejection(name, value, from_kafka, from_sql):
+    if from_kafka and "not enough in-sync replicas" in from_kafka:  # SQL only warns, which Kafka cannot
+        assert name == "min.insync.replicas" and from_sql is None
+        return
     assert (from_kafka is None) == (from_sql is None), (name, value, from_kafka, from_sql)
     if from_kafka and "topic config" in from_kafka:
         assert from_sql == from_kafka
@@ -126,8 +129,9 @@ def test_alter_topic_treats_every_config_like_incremental_alter_configs(kafka, c
             if (name, value) == ("no.such.config", None):  # Kafka ignores the removal of an unknown config
                 assert "unrecognized" in from_sql
                 continue
-            assert_same_rejection(name, value, kafka.alter(by_kafka, name, value), from_sql)
-            if from_sql is None:
+            from_kafka = kafka.alter(by_kafka, name, value)
+            assert_same_rejection(name, value, from_kafka, from_sql)
+            if from_kafka is None:
                 expected, got = kafka.configs(by_kafka, by_sql)
                 assert got == expected, (name, value)
     assert SET_ON_TOPIC not in {source for _, source in kafka.configs(by_sql)[0].values()}
@@ -139,9 +143,11 @@ def test_create_topic_treats_every_config_like_create_topics(kafka, connection, 
         for value in ("0", "15", "true", "compact", "LogAppendTime", "lz4"):
             by_kafka, by_sql = new_name(), new_name()
             from_sql = rejection(connection, "create_topic", by_sql, {name: value})
-            assert_same_rejection(name, value, kafka.create(by_kafka, {name: value}), from_sql)
-            expected, got = kafka.configs(by_kafka, by_sql)
-            assert got == expected, (name, value)
+            from_kafka = kafka.create(by_kafka, {name: value})
+            assert_same_rejection(name, value, from_kafka, from_sql)
+            if (from_kafka is None) == (from_sql is None):
+                expected, got = kafka.configs(by_kafka, by_sql)
+                assert got == expected, (name, value)
 
 
 def test_brokers_see_a_migration_only_when_it_commits(kafka, connection, client, new_name):

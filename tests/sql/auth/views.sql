@@ -19,6 +19,8 @@ SELECT begin_transaction('closed', p.producer_id, p.producer_epoch, 60000) FROM 
 SELECT register_schema('closed', c.revision, 'AVRO', 'secret', 'secret', '{}', '{}', '{}')
   FROM schemas_to_compare('closed', NULL, NULL) c \g /dev/null
 SELECT reject(receipt, 'secret') FROM take('closed-queue', 'closed') \g /dev/null
+CREATE TABLE public.closed (id int PRIMARY KEY);
+SELECT outbox('public.closed', 'closed') \g /dev/null
 SELECT set_test_database(force => true), relay_outbox() \g /dev/null
 SELECT add_acl_entry(t, '*', 'User:alice', 'all') FROM unnest('{topic,group,transactional_id}'::text[]) t \g /dev/null
 

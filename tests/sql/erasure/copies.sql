@@ -77,13 +77,13 @@ SELECT pg_temp.checks('ordered', true, $$'a', since => '2020-01-01'$$);
 SELECT pg_temp.checks('by-offset', false, $$offsets => ARRAY(SELECT "offset" FROM records('by-offset', key => 'a'))$$);
 
 -- A job that runs during the erasure, and is then returned to the queue.
-CREATE FUNCTION pg_temp.returns(_topic text, _is_ordered boolean, _has_copy boolean, _call text) RETURNS SETOF text
+CREATE FUNCTION pg_temp.returns(_topic text, _is_ordered boolean, _is_redriven boolean, _call text) RETURNS SETOF text
 LANGUAGE plpgsql AS $$
 BEGIN
   TRUNCATE published, held;
   PERFORM create_topic(_topic, 1), configure_queue(_topic, topic => _topic, ordered => _is_ordered);
   PERFORM pg_temp.publish(_topic, 'azzz b'), relay_outbox(), pg_temp.take(_topic, _topic);
-  IF _has_copy THEN
+  IF _is_redriven THEN
     PERFORM reject(VARIADIC array_agg(receipt)), relay_outbox(), redrive(_topic, _topic) FROM held;
     TRUNCATE held;
     PERFORM pg_temp.take(_topic, _topic);

@@ -22,7 +22,7 @@ SELECT create_topic('t') \g /dev/null
 SELECT publish_now('t', payload => p) FROM unnest('{a,b}'::text[]) p \g /dev/null
 SELECT CASE "offset" WHEN 0 THEN reject(receipt) ELSE acknowledge(receipt) END FROM take('g', 't', 2) \g /dev/null
 SELECT pg_temp.relay(), alter_topic('t', settings => '{"auth_policy": "deny_write"}') \g /dev/null
-SELECT is(redrive('g', 't'), 1::bigint, 'a_dead_letter_has_copy');
+SELECT is(redrive('g', 't'), 1::bigint, 'a_dead_letter_is_redriven');
 SELECT is(pg_temp.work('g', 't'), 'a', 'and_delivered');
 SELECT publish_now('t.dlq', payload => 'forged', headers => '{"__dlq.errors.group": "g", "__dlq.errors.topic": "t",
                                                                "__dlq.errors.partition": "0", "__dlq.errors.offset": "1"}') \g /dev/null

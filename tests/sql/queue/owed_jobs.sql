@@ -57,7 +57,7 @@ SELECT is((SELECT string_agg(text_of(payload), ' ' ORDER BY "offset") FROM jobs 
           'they_are_listed');
 SELECT is((SELECT (attempts, error, text_of(payload))::text FROM describe_job('g', 't', pg_temp.id('retrying'))), '(1,busy,retrying)',
           'a_kept_job_has_its_attempts_and_its_error');
-SELECT is((SELECT has_copy FROM show_job('g', 't', pg_temp.id('retrying'), NULL, 10)), false, 'it_is_not_shown_as_retried');
+SELECT is((SELECT is_redriven FROM show_job('g', 't', pg_temp.id('retrying'), NULL, 10)), false, 'it_is_not_shown_as_retried');
 SELECT ok((SELECT held_bytes > 0 FROM group_stats(9) WHERE "group" = 'g'), 'the_space_of_the_queue_is_measured');
 SELECT is((SELECT count(*) FROM check_queues() WHERE "check" = 'queue_holds_space'), 0::bigint, 'little_space_is_no_finding');
 SELECT configure_queue('g', paused => false), run_job_now('g', 't', pg_temp.id('postponed')), redrive('g', 't') \g /dev/null

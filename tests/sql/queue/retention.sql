@@ -109,7 +109,7 @@ SELECT pg_temp.append('u', '{e}') \g /dev/null
 SELECT acknowledge(r[2]) FROM taken \g /dev/null
 SELECT dead_letter_records(d, '{[1,2)}', 'lost') FROM queue_deliveries d WHERE d.offsets = '{[0,1),[2,4)}' \g /dev/null
 SELECT pg_temp.relay() \g /dev/null
-SELECT is(redrive('h', 'u'), 1::bigint, 'a_dead_letter_has_copy_into_a_gap');
+SELECT is(redrive('h', 'u'), 1::bigint, 'a_dead_letter_is_redriven_into_a_gap');
 SELECT is((SELECT acknowledge(r[3]) FROM taken), 1, 'its_neighbours_stay_leased');
 SELECT reject(receipt, 'late') FROM take('h', 'u') \g /dev/null
 
