@@ -134,13 +134,17 @@ def test_the_quickstart_starts_a_broker_on_an_existing_server(make_cluster):
 # ---- SQL -----------------------------------------------------------------------------------------
 
 
+def is_complete(statement):
+    return statement.endswith(";") and statement.count("$$") % 2 == 0
+
+
 def statements(text):
     """Returns (statement, documented result) for each SQL example."""
     found = []
     for line in text.splitlines():
         if line.startswith("    => "):
             found.append(([line[7:]], []))
-        elif line.startswith("    ") and found and not found[-1][0][-1].endswith(";"):
+        elif line.startswith("    ") and found and not is_complete("\n".join(found[-1][0])):
             found[-1][0].append(line[4:])
         elif line.startswith("    "):
             found[-1][1].append(line[4:])

@@ -179,6 +179,7 @@ def test_the_holder_of_a_skipped_view_has_looked_for_a_deadlock_before_the_migra
     """Otherwise it would be the victim, if the migration requested the view at that moment."""
     sql(database, OBJECTS.replace("50000", "10"))
     next_release = """SELECT set_config('pgcursus.schema_version', '9001', true),
+                             set_config('pgcursus.old_outbox_tables', '{}', true),
                              set_config('pgcursus.schema_files', jsonb_object_agg(name, checksum)::text, true)
                         FROM pgcursus_internal.schema_files"""
     has_looked = """SELECT wanted.waitstart + current_setting('deadlock_timeout')::interval < clock_timestamp()
@@ -260,7 +261,8 @@ def test_a_call_that_waits_at_the_gate_holds_no_other_lock(database):
         "INSERT INTO changes DEFAULT VALUES",
     ]
     locks = """SELECT c.relname, l.granted FROM pg_locks l JOIN pg_class c ON c.oid = l.relation
-                WHERE l.pid = %s AND c.relnamespace::regnamespace::text ^@ 'pgcursus'"""
+                WHERE l.pid = %s AND c.relnamespace::regnamespace::text ^@ 'pgcursus'
+                  AND c.relname <> 'restored_lastval'"""  # see docs/internals/migrations.md
     with concurrent.futures.ThreadPoolExecutor() as pool, psycopg.connect(database, autocommit=True) as application:
         pid = application.info.backend_pid
         for call in calls * 2:  # the second time with cached plans
