@@ -980,25 +980,41 @@ CREATE TABLE housekeeping_settings (
 -- The copies from which a queue delivers jobs under their original offsets, until they are settled: dead letters
 -- that redrive() has returned, and jobs that keep_jobs() has moved out of the way of retention.
 CREATE TABLE job_copies (
+  -- Log ID of the source topic.
   log_id bigint NOT NULL,
+  -- Source partition.
   partition integer NOT NULL,
+  -- See group_definitions.
   group_id bigint NOT NULL,
+  -- Source offset.
   record_offset bigint NOT NULL,
   -- Log ID of the dead-letter topic. NULL for a kept job.
   letter_log_id bigint,
   -- Offset in the dead-letter topic. NULL for a kept job.
   letter_offset bigint,
+  -- Record timestamp in Unix milliseconds.
   unix_ms bigint NOT NULL,
+  -- Size of the payload and key.
   byte_count integer NOT NULL,
+  -- Record key.
   key bytea,
+  -- Record value.
   payload bytea,
+  -- Event type.
   event_type text,
+  -- Event metadata.
   metadata text,
+  -- Encoded as in record_batches.
   headers bytea,
+  -- Event schema version.
   schema_version bigint,
+  -- Version within the event stream.
   aggregate_version bigint,
+  -- Event ID.
   event_id text,
+  -- Payload digest.
   payload_digest text,
+  -- See job_id_at().
   job_id bigint,
   -- When the job was redriven, or since when a cleanup was due for it.
   copied_at timestamp with time zone NOT NULL DEFAULT now(),
