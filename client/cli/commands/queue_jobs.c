@@ -133,8 +133,8 @@ static int compare_names(const void *left, const void *right) {
                 json_object_get_string(*(struct json_object *const *)right));
 }
 
-/* An empty list is a result, but a change that has matched no job fails, as for an unknown ID.
- * Returns the exit status. */
+/* A change fails if it has matched no job although other tasks have some, because the name may be
+ * misspelled. Returns the exit status. */
 static int report_unknown_task(const struct visit *visit) {
   struct buffer names = {0};
   json_object_array_sort(visit->other_tasks, compare_names);
@@ -144,14 +144,15 @@ static int report_unknown_task(const struct visit *visit) {
   }
   char *message = memory_format("no job of task \"%s\" was found%.*s", visit->task,
                                 SLICE_PRINT(buffer_slice(&names)));
-  if (visit->action) {
+  bool fails = visit->action && names.length > 0;
+  if (fails) {
     (void)cli_error("%s", message);
   } else {
     cli_notice(visit->cli, "%s", message);
   }
   free(message);
   buffer_release(&names);
-  return visit->action ? EXIT_REJECTED : EXIT_DONE;
+  return fails ? EXIT_REJECTED : EXIT_DONE;
 }
 
 static bool is_number(const char *word) {
@@ -510,7 +511,7 @@ static int change_jobs(struct cli *cli, int argc, char **argv, struct option_usa
 #define SELECTION                                                                                 \
   " Specify either job IDs, --task or --all. TOPIC may be omitted, unless there are IDs and the " \
   "queue has several topics. The exit status is 1 if a job with a given ID is in another state, " \
-  "or if --task matches no job."
+  "or if --task matches no job although other tasks have some."
 
 int cmd_queue_retry(struct cli *cli, int argc, char **argv) {
   struct option_usage usage = {

@@ -246,16 +246,20 @@ class QueueCommand:
             if page.next_page is not None:
                 self.output.notice(f"{queue.topic} may have more jobs; see --limit")
         if wanted.task is not None and found == 0:
-            self.output.notice(self._explain_unknown_task(queues, [wanted.state]))
+            self._report_unknown_task(queues, [wanted.state], may_fail=False)
 
-    def _explain_unknown_task(self, queues: list[Subscription], states: list[str | None]) -> str:
+    def _report_unknown_task(self, queues: list[Subscription], states: list[str | None], *, may_fail: bool) -> None:
+        """A change fails only if other tasks have jobs, because the name may then be misspelled."""
         tasks: set[str] = set()
         for queue in queues:
             for state in states:
                 page = operations.read_page(self.db, queue, JobFilter(state), TASK_SAMPLE, None)
                 tasks.update(job.event_type for job in page.jobs if job.event_type)
         others = f". There are jobs of {', '.join(sorted(tasks))}" if tasks else ""
-        return f'no job of task "{self.options.task}" was found{others}'
+        message = f'no job of task "{self.options.task}" was found{others}'
+        if may_fail and tasks:
+            raise Failure(EXIT_REJECTED, message)
+        self.output.notice(message)
 
     def _show_job(self) -> None:
         selection = self._select(topic_may_be_id=False)
@@ -311,7 +315,7 @@ class QueueCommand:
             if rows:
                 self.output.table({"TOPIC": "topic", name.upper(): name, "SKIPPED": "skipped"}, rows)
         if self.options.task is not None and all(total.changed + total.skipped == 0 for total in totals.values()):
-            raise Failure(EXIT_REJECTED, self._explain_unknown_task(selection.queues, SEARCHED_STATES[action]))
+            self._report_unknown_task(selection.queues, SEARCHED_STATES[action], may_fail=True)
         return sum(total.skipped for total in totals.values())
 
     def _steps(self, action: Action, queue: Subscription, ids: list[int]) -> Iterator[Progress]:

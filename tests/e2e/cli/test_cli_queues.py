@@ -172,6 +172,15 @@ def test_a_number_is_a_job_id_unless_the_queue_has_such_a_topic(broker, client, 
     assert rows(broker, "cancel", queue, 4711, "--all") == [{"topic": "4711", "cancelled": 1, "skipped": 0}]
 
 
+def test_a_misspelled_task_fails_if_there_are_jobs_that_it_may_have_meant(broker, topic, queue):
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', event_type => 'send') FROM generate_series(1, 2)")
+    reject(broker, queue, topic, 1, "bad")
+    wait_until(lambda: backlog(broker, queue) == [1, 0, 0, 0, 1], every=0.2, what="the dead letter")
+    for command, expected in {"retry": 1, "cancel": 1, "discard": 1, "jobs": 0}.items():
+        status, _, errors = run(broker, "queue", command, queue, "--task", "sned")
+        assert status == expected and "There are jobs of send" in errors, command
+
+
 @pytest.mark.slow
 def test_wrong_selections_change_nothing(broker, topic, queue):
     publish(broker, topic, 2)
@@ -185,9 +194,7 @@ def test_wrong_selections_change_nothing(broker, topic, queue):
         (["cancel", queue, topic, waiting, 2**63], 2, f'invalid job ID "{2**63}"'),
         (["retry", queue], 2, "job IDs, --task or --all"),
         (["cancel", queue, "--task", ""], 2, 'invalid task ""'),
-        (["cancel", queue, "--task", "other"], 1, 'no job of task "other" was found\n'),  # these jobs have no task
-        (["retry", queue, "--task", "other"], 1, 'no job of task "other" was found'),
-        (["discard", queue, "--task", "other"], 1, 'no job of task "other" was found'),
+        (["cancel", queue, "--task", "other"], 0, 'no job of task "other" was found\n'),  # these jobs have no task
         (["jobs", queue, "--task", "other"], 0, 'no job of task "other" was found'),
         (["retry", queue, 2**63], 2, f'invalid job ID "{2**63}"'),
         (["cancel", queue, "--task", "a", "--all"], 2, "job IDs, --task or --all"),

@@ -227,7 +227,7 @@ def test_the_json_has_the_fields_of_the_command_pgcursus(mails, rows, database, 
 
 def test_ids_may_follow_an_option_and_a_task_without_jobs_is_named(mails, run):
     ids = mails.fail("dead", count=3)
-    for command, status in {"retry": 1, "cancel": 1, "discard": 1, "jobs": 0, "dead-letters": 0}.items():
+    for command, status in {"retry": 1, "discard": 1, "cancel": 0, "dead-letters": 0}.items():  # none can be cancelled
         assert 'no job of task "sned"' in run(command, "mails", "--task", "sned", status=status).err
     run("retry", "mails", "--json", *ids[:2])
     assert mails.states(*ids) == ["waiting", "waiting", "dead"]
