@@ -173,7 +173,7 @@ def test_a_number_is_a_job_id_unless_the_queue_has_such_a_topic(broker, client, 
 
 
 def test_a_misspelled_task_fails_if_there_are_jobs_that_it_may_have_meant(broker, topic, queue):
-    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', event_type => 'send') FROM generate_series(1, 2)")
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', n, n, event_type => 'send') FROM generate_series(1, 2) n")
     reject(broker, queue, topic, 1, "bad")
     wait_until(lambda: backlog(broker, queue) == [1, 0, 0, 0, 1], every=0.2, what="the dead letter")
     for command, expected in {"retry": 1, "cancel": 1, "discard": 1, "jobs": 0}.items():
