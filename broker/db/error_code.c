@@ -26,6 +26,7 @@ static const char *const code_names[DB_ERROR_COUNT] = {
     [DB_ERROR_NOT_A_QUEUE] = "not_a_queue",
     [DB_ERROR_POSITION_LOST] = "position_lost",
     [DB_ERROR_NEEDS_FORCE] = "needs_force",
+    [DB_ERROR_EFFECTS_CHANGED] = "effects_changed",
     [DB_ERROR_INVALID_RECEIPT] = "invalid_receipt",
     [DB_ERROR_INVALID_PAGE] = "invalid_page",
     [DB_ERROR_LEASE_LOST] = "lease_lost",

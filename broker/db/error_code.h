@@ -32,8 +32,9 @@ enum db_error_code {
   DB_ERROR_GROUP_EPOCH_MISMATCH,
   DB_ERROR_HISTORY_CHANGED,
   DB_ERROR_NOT_A_QUEUE,
-  DB_ERROR_POSITION_LOST, /* a queue's start offset was deleted */
-  DB_ERROR_NEEDS_FORCE,   /* the operation would destroy work, or move keys */
+  DB_ERROR_POSITION_LOST,   /* a queue's start offset was deleted */
+  DB_ERROR_NEEDS_FORCE,     /* the operation would destroy work, or move keys */
+  DB_ERROR_EFFECTS_CHANGED, /* the operation would do more than its preview has shown */
   DB_ERROR_INVALID_RECEIPT,
   DB_ERROR_INVALID_PAGE,
   DB_ERROR_LEASE_LOST,

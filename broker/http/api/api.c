@@ -140,6 +140,8 @@ static const struct {
     {DB_ERROR_NOT_A_QUEUE, 409, "Group \"{group}\" is a consumer group, not a work queue."},
     {DB_ERROR_POSITION_LOST, 409, "{reason}. Reset its offsets to continue."},
     {DB_ERROR_NEEDS_FORCE, 409, "{reason}. Nothing was changed, because force is not set."},
+    {DB_ERROR_EFFECTS_CHANGED, 409,
+     "Nothing was changed, because the effect has grown since the preview. {reason}"},
     {DB_ERROR_INVALID_PAGE, 400,
      "Invalid page \"{page}\": expected the next_page of a request with the same state."},
     {DB_ERROR_INVALID_RECEIPT, 400,

@@ -33,6 +33,31 @@ BEGIN
 END
 $$;
 
+-- check_effects_shown: fails if an operation would do more than its preview has shown.
+--
+-- Arguments: _effects  the operation's effects now, from the function that also serves its preview;
+--            _shown    the array of effects that the preview returned, or NULL if the caller sets no bound.
+-- Errors:    PC001 effects_changed {reason}.
+--
+-- Effects are compared by their kind and name. A reminder of the kind wal follows from the others.
+CREATE OR REPLACE FUNCTION pgcursus_internal.check_effects_shown(_effects pgcursus_internal.effect[], _shown jsonb)
+RETURNS void
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  PERFORM raise_error('effects_changed', jsonb_build_object('reason', left(string_agg(n.message, ' '), 800)))
+     FROM (SELECT e.kind, e.name, sum(e.count) AS count, string_agg(e.message, ' ') AS message
+             FROM unnest(_effects) e
+            WHERE e.kind <> 'wal'
+            GROUP BY e.kind, e.name) n
+     LEFT JOIN (SELECT e.kind, e.name, sum(e.count) AS count
+                  FROM jsonb_populate_recordset(NULL::effect, _shown) e
+                 GROUP BY e.kind, e.name) s ON s.kind = n.kind AND coalesce(s.name, '') = coalesce(n.name, '')
+    WHERE _shown IS NOT NULL AND (s.kind IS NULL OR n.count > coalesce(s.count, 0))
+   HAVING count(*) > 0;
+END
+$$;
+
 -- check_initial_rows: fails during a restore, and in a schema-only dump that has not been migrated.
 --
 -- Errors:    object_not_in_prerequisite_state.
