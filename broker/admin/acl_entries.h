@@ -6,26 +6,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "auth/acls.h"
 #include "base/slice.h"
 #include "db/array.h"
 #include "server/request.h"
 
-/* The fields of an ACL entry, in the column order of the table acl_entries. */
-enum acl_part {
-  ACL_PART_RESOURCE,
-  ACL_PART_NAME,
-  ACL_PART_PATTERN,
-  ACL_PART_PRINCIPAL,
-  ACL_PART_HOST,
-  ACL_PART_OPERATION,
-  ACL_PART_PERMISSION,
-  ACL_PARTS
-};
-
-/* A stored entry. The enumerated parts hold their SQL names, such as "literal". */
-struct acl_entry {
-  struct slice parts[ACL_PARTS];
-};
 struct acl_entries {
   struct acl_entry *items;
   size_t count;

@@ -75,6 +75,15 @@ struct client_quotas client_quotas_listed(struct request *request,
   return list;
 }
 
+const char *client_quota_check(const struct client_quota *quota) {
+  for (int key = 0; key < QUOTA_KEYS; key++) {
+    if (quota->rates.values[key] >= 0 && slice_starts_with(quota->user, slice_text("role:"))) {
+      return "quotas do not apply to database roles";
+    }
+  }
+  return NULL;
+}
+
 void client_quotas_set(struct request *request, const struct client_quota *quota,
                        request_callback on_done) {
   request_query(request, &set_client_quota,

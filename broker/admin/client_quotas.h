@@ -42,6 +42,9 @@ struct client_quotas {
   size_t count;
 };
 
+/* Returns NULL, or why the quota could apply to no client. Removing values is always possible. */
+const char *client_quota_check(const struct client_quota *quota);
+
 /* Lists all quotas. */
 void client_quotas_list(struct request *request, request_callback on_done);
 struct client_quotas client_quotas_listed(struct request *request,

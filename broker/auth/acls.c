@@ -14,21 +14,15 @@
 static CONTROL_STATEMENT(acl_entries,
                          .base.sql =
                              "SELECT resource_type, resource_name, pattern_type, principal, host, "
-                             "operation, permission, r.required "
+                             "operation, permission, is_legacy, r.required "
                              "FROM pgcursus_internal.require_acls($1) r (required) "
-                             "LEFT JOIN pgcursus.list_acl_entries() ON true",
+                             "LEFT JOIN pgcursus_internal.show_acl_entries(false) ON true",
                          .base.types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true);
-enum entry_column {
-  ENTRY_RESOURCE,
-  ENTRY_NAME,
-  ENTRY_PATTERN,
-  ENTRY_PRINCIPAL,
-  ENTRY_HOST,
-  ENTRY_OPERATION,
-  ENTRY_PERMISSION,
-  ENTRY_ARE_REQUIRED,
-};
+enum entry_column { ENTRY_IS_LEGACY = ACL_PARTS, ENTRY_ARE_REQUIRED };
 
+const char *const acl_part_names[ACL_PARTS] = {"resource_type", "resource_name", "pattern_type",
+                                               "principal",     "host",          "operation",
+                                               "permission"};
 const char *const acl_resource_words[ACL_RESOURCES] = {
     [ACL_TOPIC] = "topic",
     [ACL_GROUP] = "group",
@@ -53,19 +47,20 @@ const char *const acl_operation_words[ACL_OPERATIONS] = {
     [ACL_DESCRIBE_TOKENS] = "describe_tokens",
 };
 
-struct acl_entry {
+/* An entry, without its resource. */
+struct acl_rule {
   char *principal, *host;
   bool is_range;       /* `host` is in CIDR notation */
   struct subnet range; /* valid if is_range */
   unsigned operation;
-  bool allows;
-  struct acl_entry *next;
+  bool allows, is_legacy;
+  struct acl_rule *next;
 };
 
 /* The entries for one literal name or prefix. */
 struct acl_subject {
   char *name;
-  struct acl_entry *entries;
+  struct acl_rule *entries;
   UT_hash_handle hh;
 };
 
@@ -85,7 +80,7 @@ struct acls {
 static void drop_subjects(struct acl_subject **subjects) {
   struct acl_subject *subject, *next;
   HASH_ITER(hh, *subjects, subject, next) {
-    struct acl_entry *entry, *other;
+    struct acl_rule *entry, *other;
     HASH_DEL(*subjects, subject);
     LL_FOREACH_SAFE(subject->entries, entry, other) {
       free(entry->principal);
@@ -134,15 +129,16 @@ static void add_prefix_length(struct acls *acls, size_t length) {
   for (size_t i = 0; i < acls->prefix_length_count; i++) {
     if (acls->prefix_lengths[i] == length) return;
   }
+  acls->prefix_lengths = memory_resize(acls->prefix_lengths,
+                                       array_bytes(acls->prefix_length_count + 1, sizeof length));
   acls->prefix_lengths[acls->prefix_length_count++] = length;
 }
 
-static void add_row(struct acls *acls, const PGresult *rows, int row) {
-  unsigned resource =
-      index_of(db_get_bytes(rows, row, ENTRY_RESOURCE), acl_resource_words, ACL_RESOURCES);
+void acls_add(struct acls *acls, const struct acl_entry *entry, bool is_legacy) {
+  const struct slice *parts = entry->parts, name = parts[ACL_PART_NAME];
+  unsigned resource = index_of(parts[ACL_PART_RESOURCE], acl_resource_words, ACL_RESOURCES);
   if (resource == ACL_RESOURCES) return;
-  struct slice name = db_get_bytes(rows, row, ENTRY_NAME);
-  bool is_prefix = slice_equals_text(db_get_bytes(rows, row, ENTRY_PATTERN), "prefixed");
+  bool is_prefix = slice_equals_text(parts[ACL_PART_PATTERN], "prefixed");
   struct acl_subject **subjects = is_prefix ? &acls->prefixes[resource] : &acls->names[resource];
   struct acl_subject *subject = find_subject(*subjects, name);
   if (subject == NULL) {
@@ -151,23 +147,26 @@ static void add_row(struct acls *acls, const PGresult *rows, int row) {
     HASH_ADD_KEYPTR(hh, *subjects, subject->name, name.length, subject);
     if (is_prefix) add_prefix_length(acls, name.length);
   }
-  struct acl_entry *entry = memory_allocate_zeroed(1, sizeof *entry);
-  entry->principal = memory_copy_slice(db_get_bytes(rows, row, ENTRY_PRINCIPAL));
-  entry->host = copy_host(db_get_bytes(rows, row, ENTRY_HOST));
-  entry->is_range =
-      strchr(entry->host, '/') && subnet_parse_leniently(slice_text(entry->host), &entry->range);
-  entry->operation =
-      index_of(db_get_bytes(rows, row, ENTRY_OPERATION), acl_operation_words, ACL_OPERATIONS);
-  entry->allows = slice_equals_text(db_get_bytes(rows, row, ENTRY_PERMISSION), "allow");
-  LL_PREPEND(subject->entries, entry);
+  struct acl_rule *rule = memory_allocate_zeroed(1, sizeof *rule);
+  rule->principal = memory_copy_slice(parts[ACL_PART_PRINCIPAL]);
+  rule->host = copy_host(parts[ACL_PART_HOST]);
+  rule->is_range =
+      strchr(rule->host, '/') && subnet_parse_leniently(slice_text(rule->host), &rule->range);
+  rule->operation = index_of(parts[ACL_PART_OPERATION], acl_operation_words, ACL_OPERATIONS);
+  rule->allows = slice_equals_text(parts[ACL_PART_PERMISSION], "allow");
+  rule->is_legacy = is_legacy;
+  LL_PREPEND(subject->entries, rule);
 }
 
 static void on_read(struct table_cache *table, const PGresult *rows) {
   struct acls *acls = container_of(table, struct acls, table);
   if (rows == NULL) return;
   drop_all(acls);
-  acls->prefix_lengths = memory_allocate_zeroed((size_t)PQntuples(rows) + 1, sizeof(size_t));
-  for (int row = 0; row < PQntuples(rows); row++) add_row(acls, rows, row);
+  for (int row = 0; row < PQntuples(rows) && !db_is_null(rows, row, ACL_PART_RESOURCE); row++) {
+    struct acl_entry entry;
+    for (int part = 0; part < ACL_PARTS; part++) entry.parts[part] = db_get_bytes(rows, row, part);
+    acls_add(acls, &entry, db_get_bool(rows, row, ENTRY_IS_LEGACY));
+  }
   bool were_required = acls_are_required(acls);
   acls->are_required = PQntuples(rows) > 0 && db_get_bool(rows, 0, ENTRY_ARE_REQUIRED);
   if (acls_are_required(acls) && !were_required) {
@@ -182,7 +181,7 @@ static void on_read(struct table_cache *table, const PGresult *rows) {
 /* ------------------------------------------------------------------ evaluation */
 
 /* DENY entries imply nothing. */
-static bool entry_covers(const struct acl_entry *entry, enum acl_operation operation) {
+static bool entry_covers(const struct acl_rule *entry, enum acl_operation operation) {
   if (entry->operation == ACL_ALL || entry->operation == operation) return true;
   if (!entry->allows) return false;
   if (operation == ACL_DESCRIBE_CONFIGS) return entry->operation == ACL_ALTER_CONFIGS;
@@ -192,34 +191,37 @@ static bool entry_covers(const struct acl_entry *entry, enum acl_operation opera
 }
 
 /* A client whose address is unknown matches every DENY entry. */
-static bool host_matches(const struct acl_entry *entry, struct slice address) {
+static bool host_matches(const struct acl_rule *entry, struct slice address) {
   if (strcmp(entry->host, "*") == 0) return true;
   if (address.length == 0) return !entry->allows;
   return entry->is_range ? subnet_contains_text(&entry->range, address)
                          : slice_equals_text(address, entry->host);
 }
 
-static bool entry_matches(const struct acl_entry *entry, enum acl_operation operation,
-                          const struct acl_client *client) {
+static bool entry_names(const struct acl_rule *entry, const struct acl_client *client) {
   static const char user[] = "User:";
-  if (client->principal == NULL || !entry_covers(entry, operation)) return false;
-  const char *named = entry->principal;
-  if (!host_matches(entry, client->address) || strncmp(named, user, sizeof user - 1) != 0) {
+  if (client->principal == NULL || strncmp(entry->principal, user, sizeof user - 1) != 0) {
     return false;
   }
-  named += sizeof user - 1;
+  const char *named = entry->principal + sizeof user - 1;
   if (strcmp(named, "*") == 0 || strcmp(named, client->principal) == 0) return true;
   return !entry->allows && ((client->subject && strcmp(named, client->subject) == 0) ||
                             (client->common_name && strcmp(named, client->common_name) == 0));
 }
 
-/* A DENY entry overrides any ALLOW. */
+/* Accepts a NULL `subject`. */
 static void evaluate_subject(const struct acl_subject *subject, enum acl_operation operation,
-                             const struct acl_client *client, bool *allows, bool *denies) {
-  const struct acl_entry *entry;
-  LL_FOREACH(subject->entries, entry) {
-    if (!entry_matches(entry, operation, client)) continue;
-    *(entry->allows ? allows : denies) = true;
+                             const struct acl_client *client, struct acl_findings *found) {
+  for (const struct acl_rule *entry = subject ? subject->entries : NULL; entry;
+       entry = entry->next) {
+    bool is_named = entry_names(entry, client);
+    found->closes |= !is_named || !entry->allows || entry->is_legacy;
+    found->has_legacy |= entry->is_legacy;
+    if (!is_named || !entry_covers(entry, operation) || !host_matches(entry, client->address)) {
+      continue;
+    }
+    found->allows |= entry->allows && !(entry->is_legacy && client->is_admin);
+    found->denies |= !entry->allows;
   }
 }
 
@@ -232,26 +234,30 @@ static const struct acl_subject *find_prefix(const struct acls *acls, enum acl_r
   return find_subject(acls->prefixes[resource], slice_of(name.data, length));
 }
 
+struct acl_findings acls_examine(const struct acls *acls, enum acl_resource resource,
+                                 struct slice name, enum acl_operation operation,
+                                 const struct acl_client *client, enum acl_scope scope) {
+  struct acl_findings found = {};
+  if (acls == NULL || (!acls->names[resource] && !acls->prefixes[resource])) return found;
+  evaluate_subject(find_subject(acls->names[resource], name), operation, client, &found);
+  if (scope == ACL_WITH_WILDCARD) {
+    evaluate_subject(find_subject(acls->names[resource], slice_text("*")), operation, client,
+                     &found);
+  }
+  for (size_t i = 0; i < acls->prefix_length_count; i++) {
+    evaluate_subject(find_prefix(acls, resource, name, i), operation, client, &found);
+  }
+  return found;
+}
+
+/* A DENY entry overrides any ALLOW. */
 enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resource,
                                struct slice name, enum acl_operation operation,
                                const struct acl_client *client) {
-  if (acls == NULL || (!acls->names[resource] && !acls->prefixes[resource])) return ACL_NO_ENTRY;
-  bool is_known = false, allows = false, denies = false;
-  const struct acl_subject *subjects[] = {find_subject(acls->names[resource], name),
-                                          find_subject(acls->names[resource], slice_text("*"))};
-  for (unsigned i = 0; i < 2; i++) {
-    if (subjects[i] == NULL) continue;
-    is_known = true;
-    evaluate_subject(subjects[i], operation, client, &allows, &denies);
-  }
-  for (size_t i = 0; i < acls->prefix_length_count; i++) {
-    const struct acl_subject *subject = find_prefix(acls, resource, name, i);
-    if (subject == NULL) continue;
-    is_known = true;
-    evaluate_subject(subject, operation, client, &allows, &denies);
-  }
-  if (!is_known) return ACL_NO_ENTRY;
-  return allows && !denies ? ACL_ALLOWS : ACL_DENIES;
+  struct acl_findings found =
+      acls_examine(acls, resource, name, operation, client, ACL_WITH_WILDCARD);
+  if (found.allows && !found.denies) return ACL_ALLOWS;
+  return found.closes ? ACL_DENIES : ACL_NO_ENTRY;
 }
 
 /* Whether a name that begins with `start` can match the name or the prefix of an entry. */
@@ -274,10 +280,11 @@ bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const 
   struct acl_subject *sets[] = {acls->names[resource], acls->prefixes[resource]}, *subject, *next;
   for (unsigned i = 0; i < 2; i++) {
     HASH_ITER(hh, sets[i], subject, next) {
-      bool allows = false, denies = false;
-      evaluate_subject(subject, operation, client, &allows, &denies);
+      struct acl_findings found = {};
+      evaluate_subject(subject, operation, client, &found);
       bool is_prefix = sets[i] == acls->prefixes[resource];
-      if (!allows || denies || !can_begin_with(subject->name, is_prefix, start)) continue;
+      if (!found.allows || found.denies || !can_begin_with(subject->name, is_prefix, start))
+        continue;
       if (!is_prefix && is_among(subject->name, excluded, excluded_count)) continue;
       /* The NUL makes a longer name, to which a DENY of the same literal name does not apply. */
       struct slice name = slice_of(subject->name, strlen(subject->name) + is_prefix);
@@ -287,14 +294,6 @@ bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const 
     }
   }
   return false;
-}
-
-bool acls_name_resource(const struct acls *acls, enum acl_resource resource, struct slice name) {
-  if (acls == NULL) return false;
-  for (size_t i = 0; i < acls->prefix_length_count; i++) {
-    if (find_prefix(acls, resource, name, i)) return true;
-  }
-  return find_subject(acls->names[resource], name) != NULL;
 }
 
 bool acls_are_empty(const struct acls *acls) {
@@ -319,6 +318,10 @@ struct acls *acls_open(const struct acls_options *options) {
                                      .value = db_number(options->are_required),
                                      .on_read = on_read};
   return acls;
+}
+
+struct acls *acls_create(bool are_required) {
+  return acls_open(&(struct acls_options){.are_required = are_required});
 }
 
 void acls_read(struct acls *acls) {

@@ -47,6 +47,26 @@ enum acl_operation {
 extern const char *const acl_resource_words[ACL_RESOURCES];
 extern const char *const acl_operation_words[ACL_OPERATIONS];
 
+/* The fields of an ACL entry, in the column order of the table acl_entries. */
+enum acl_part {
+  ACL_PART_RESOURCE,
+  ACL_PART_NAME,
+  ACL_PART_PATTERN,
+  ACL_PART_PRINCIPAL,
+  ACL_PART_HOST,
+  ACL_PART_OPERATION,
+  ACL_PART_PERMISSION,
+  ACL_PARTS
+};
+
+extern const char *const acl_part_names[ACL_PARTS]; /* those of the columns */
+
+/* A stored entry. The enumerated parts hold their SQL names, such as "literal". */
+struct acl_entry {
+  struct slice parts[ACL_PARTS];
+};
+
+/* ACL_NO_ENTRY: no entry allows the operation, and none closes the resource to the client. */
 enum acl_verdict { ACL_NO_ENTRY, ACL_ALLOWS, ACL_DENIES };
 
 struct acls_options {
@@ -59,6 +79,11 @@ struct acls_options {
 
 struct acls *acls_open(const struct acls_options *options)
     __attribute__((returns_nonnull, warn_unused_result));
+
+/* An empty set that is not tied to the table, and that any one thread may use. */
+struct acls *acls_create(bool are_required) __attribute__((returns_nonnull, warn_unused_result));
+/* `is_legacy` is the column of acl_entries. */
+void acls_add(struct acls *acls, const struct acl_entry *entry, bool is_legacy);
 
 /* Loads or reloads the entries. */
 void acls_read(struct acls *acls);
@@ -79,9 +104,25 @@ struct acl_client {
   const char *subject, *common_name;
   /* If it is empty, a host-specific entry never allows, and always denies. */
   struct slice address;
+  bool is_admin; /* legacy allow entries do not match it */
 };
 
+/* What some entries of a resource say about one operation of one client. */
+struct acl_findings {
+  bool allows, denies;
+  /* The client needs an allow entry. An allow entry never closes a resource to a principal that it
+   * names, unless it is a legacy one. Every other entry does. */
+  bool closes;
+  bool has_legacy;
+};
+
+enum acl_scope { ACL_WITH_WILDCARD, ACL_WITHOUT_WILDCARD }; /* the entries for the name "*" */
+
 /* This function and those below treat a NULL `acls` as empty. */
+struct acl_findings acls_examine(const struct acls *acls, enum acl_resource resource,
+                                 struct slice name, enum acl_operation operation,
+                                 const struct acl_client *client, enum acl_scope scope);
+
 enum acl_verdict acls_evaluate(const struct acls *acls, enum acl_resource resource,
                                struct slice name, enum acl_operation operation,
                                const struct acl_client *client);
@@ -93,9 +134,6 @@ bool acls_are_empty(const struct acls *acls);
 bool acls_allow_some(const struct acls *acls, enum acl_resource resource, const char *start,
                      enum acl_operation operation, const struct acl_client *client,
                      const struct slice *excluded, size_t excluded_count);
-
-/* Whether any entry other than the wildcard "*" applies to the name. */
-bool acls_name_resource(const struct acls *acls, enum acl_resource resource, struct slice name);
 
 /* Call acls_stop() before closing `control` and acls_close() after. Both accept NULL. */
 void acls_stop(struct acls *acls);

@@ -9,31 +9,42 @@
 
 /* ------------------------------------------------------------------ actors */
 
+struct actor authorizer_make_actor(const struct acls *acls, const struct identity *identity,
+                                   const char *user, const struct user_rights *rights) {
+  struct actor actor = {.kind = ACTOR_ANONYMOUS,
+                        .user = user,
+                        .identity = identity,
+                        .permissions = CONFIG_PERMISSION_ALL,
+                        .acls = acls};
+  if (rights == NULL) return actor;
+  bool is_admin = rights->permissions & CONFIG_PERMISSION_ADMIN;
+  actor.permissions = acls_are_required(acls) && !is_admin ? 0 : rights->permissions;
+  actor.entries_suffice = rights->is_acl_user || acls_are_required(acls);
+  actor.kind = actor.entries_suffice && !actor.permissions ? ACTOR_RESTRICTED : ACTOR_USER;
+  if (!actor.entries_suffice && !actor.permissions) actor.acls = NULL;
+  return actor;
+}
+
 struct actor authorizer_find_actor(const struct users *users, const struct acls *acls,
                                    const struct identity *identity) {
-  struct actor actor = {.kind = ACTOR_UNAUTHENTICATED, .acls = acls};
-  if (identity == NULL) return actor;
-  actor.identity = identity;
-  actor.user =
+  struct actor nobody = {.kind = ACTOR_UNAUTHENTICATED, .identity = identity, .acls = acls};
+  if (identity == NULL) return nobody;
+  const char *user =
       users_is_revoked(users, identity) ? NULL : users_acting_for(users, identity->principal);
-  if (!users_must_log_in(users)) {
-    actor.kind = ACTOR_ANONYMOUS;
-    actor.permissions = CONFIG_PERMISSION_ALL;
-    return actor;
-  }
-  if (identity->principal == NULL) return actor;
-  bool is_user = actor.user && users_find(users, slice_text(actor.user), &actor.permissions);
-  if (actor.user && identity_is_external(identity)) {
+  if (!users_must_log_in(users)) return authorizer_make_actor(acls, identity, user, NULL);
+  if (identity->principal == NULL) return nobody;
+  struct user_rights rights;
+  bool is_user = user && users_find(users, slice_text(user), &rights);
+  if (user && identity_is_external(identity)) {
     /* Only the token's secret gives its owner's rights, not a subject with the token's ID. */
-    if (strcmp(actor.user, identity->principal) != 0) actor.permissions = 0;
-    actor.user = identity->principal;
+    if (!is_user || strcmp(user, identity->principal) != 0) {
+      rights = (struct user_rights){.is_acl_user = true};
+    }
+    user = identity->principal;
   } else if (!is_user) {
     return (struct actor){.kind = ACTOR_DELETED, .acls = acls};
   }
-  bool is_admin = actor.permissions & CONFIG_PERMISSION_ADMIN;
-  if (acls_are_required(acls) && !is_admin) actor.permissions = 0;
-  actor.kind = actor.permissions ? ACTOR_USER : ACTOR_RESTRICTED;
-  return actor;
+  return authorizer_make_actor(acls, identity, user, &rights);
 }
 
 static bool is_admin(const struct actor *actor) {
@@ -94,7 +105,14 @@ static struct acl_client acl_client_of(const struct actor *actor) {
   return (struct acl_client){.principal = actor->user,
                              .subject = actor->identity->subject,
                              .common_name = actor->identity->common_name,
-                             .address = slice_text(actor->identity->address)};
+                             .address = slice_text(actor->identity->address),
+                             .is_admin = is_admin(actor)};
+}
+
+struct acl_findings authorizer_find_entries(const struct actor *actor, enum acl_resource resource,
+                                            struct slice name, enum acl_operation operation) {
+  struct acl_client client = acl_client_of(actor);
+  return acls_examine(actor->acls, resource, name, operation, &client, ACL_WITH_WILDCARD);
 }
 
 static enum acl_verdict evaluate(const struct actor *actor, enum acl_resource resource,
@@ -158,18 +176,39 @@ static enum verdict decide_by_entries(const struct actor *actor, const struct ri
   return topic ? VERDICT_DENY : VERDICT_ASK_TOPIC;
 }
 
-/* For a user without `admin`. */
-static enum verdict decide_by_acls(const struct actor *actor, const struct right *right,
-                                   enum acl_resource resource, struct slice name,
-                                   enum policy policy, const struct topic *topic) {
-  bool needs_entry = actor->kind == ACTOR_RESTRICTED || is_administrative(right);
-  if (!needs_entry && !(actor->permissions & right->permissions)) return VERDICT_DENY;
+bool authorizer_heeds_entries(const struct actor *actor, const struct right *right) {
+  return actor->entries_suffice || (actor->permissions & right->permissions) ||
+         (actor->permissions && is_administrative(right));
+}
+
+static enum verdict decide_for_user(const struct actor *actor, const struct right *right,
+                                    enum acl_resource resource, struct slice name,
+                                    enum policy policy, const struct topic *topic) {
+  enum verdict by_permission = VERDICT_DENY;
   /* An entry that grants one principal a cluster operation must not lock out all others. */
-  if (!needs_entry && resource == ACL_CLUSTER) return VERDICT_ALLOW;
-  if (!needs_entry && evaluate_right(actor, right, resource, name) == ACL_NO_ENTRY) {
-    return decide_by_policy(actor, policy, topic);
+  if ((actor->permissions & right->permissions) &&
+      (is_admin(actor) || resource == ACL_CLUSTER ||
+       evaluate_right(actor, right, resource, name) == ACL_NO_ENTRY)) {
+    by_permission = decide_by_policy(actor, policy, topic);
   }
-  return decide_by_entries(actor, right, resource, name, topic);
+  if (by_permission == VERDICT_ALLOW || !authorizer_heeds_entries(actor, right)) {
+    return by_permission;
+  }
+  enum verdict by_entries = decide_by_entries(actor, right, resource, name, topic);
+  return by_entries == VERDICT_DENY ? by_permission : by_entries;
+}
+
+/* Whether the subject TOPIC-key or TOPIC-value is decided as its topic is. It is, unless its own
+ * entries allow the operation or close it. An entry that closes it must not lift a DENY on the
+ * topic, which an ALLOW on "*" would then replace. */
+static bool follows_topic(const struct actor *actor, const struct right *right,
+                          struct slice acl_name, struct slice topic) {
+  if (topic.length == 0) return false;
+  struct acl_client client = acl_client_of(actor);
+  struct acl_findings own =
+      acls_examine(actor->acls, ACL_TOPIC, acl_name, right->acl, &client, ACL_WITHOUT_WILDCARD);
+  if (own.allows || own.has_legacy) return false;
+  return !own.closes || authorizer_find_entries(actor, ACL_TOPIC, topic, right->acl).denies;
 }
 
 /* What the entries of a resource leave of the rights of a client without a login. A right that no
@@ -192,20 +231,22 @@ static enum verdict decide(const struct actor *actor, const struct right *right,
                            enum resource resource, struct slice name, const struct topic *topic) {
   if (actor->kind == ACTOR_UNAUTHENTICATED || actor->kind == ACTOR_DELETED) return VERDICT_DENY;
   enum policy policy = resource == ON_TOPIC ? right->policy : POLICY_NONE;
-  if (is_admin(actor) && !(actor->permissions & right->permissions)) return VERDICT_DENY;
-  if (authorizer_bypasses_acls(actor)) return decide_by_policy(actor, policy, topic);
+  if (actor->kind == ACTOR_ANONYMOUS && acls_are_empty(actor->acls)) {
+    return decide_by_policy(actor, policy, topic);
+  }
   struct acl_name storage;
   struct slice acl_name = write_acl_name(resource, name, &storage);
   enum acl_resource acl_resource = resource_namings[resource].acl_resource;
-  bool follows_topic = resource == ON_SUBJECT && authorizer_subject_topic(name).length &&
-                       !acls_name_resource(actor->acls, ACL_TOPIC, acl_name);
-  if (follows_topic) acl_name = authorizer_subject_topic(name);
+  if (resource == ON_SUBJECT &&
+      follows_topic(actor, right, acl_name, authorizer_subject_topic(name))) {
+    acl_name = authorizer_subject_topic(name);
+    if (!is_admin(actor)) policy = right->policy;
+  }
   if (actor->kind == ACTOR_ANONYMOUS) {
     enum verdict verdict = restrict_anonymous(actor, right, acl_resource, acl_name, topic);
     return verdict == VERDICT_ALLOW ? decide_by_policy(actor, policy, topic) : verdict;
   }
-  return decide_by_acls(actor, right, acl_resource, acl_name,
-                        follows_topic ? right->policy : policy, topic);
+  return decide_for_user(actor, right, acl_resource, acl_name, policy, topic);
 }
 
 enum verdict authorizer_decide(const struct actor *actor, enum operation operation,
@@ -244,13 +285,15 @@ bool authorizer_allows_other(const struct actor *actor, enum operation operation
           (right->or_cluster && cluster_allows(actor, right->acl)));
 }
 
-/* A restricted principal is denied by the entries of a resource, and not for a permission. */
+/* An ACL user without `admin` is denied by the entries of a resource, and not for a permission. */
 static bool may_hold(const struct actor *actor, enum operation operation, enum resource resource) {
   const struct right *right = &operations[operation].on[resource];
   if (resource == ON_CLUSTER || is_administrative(right)) {
     return authorizer_allows_some(actor, operation, resource);
   }
-  return (actor->permissions & right->permissions) || actor->kind == ACTOR_RESTRICTED;
+  return (actor->permissions & right->permissions) ||
+         (actor->entries_suffice &&
+          (!is_admin(actor) || authorizer_allows_some(actor, operation, resource)));
 }
 
 unsigned authorizer_missing_permissions(const struct actor *actor, enum operation operation) {
@@ -277,11 +320,16 @@ bool authorizer_needs_subject_topics(const struct actor *actor, enum operation o
          operations[operation].on[ON_SUBJECT].policy != POLICY_NONE;
 }
 
-/* As in Kafka, the group's own entries suffice for a restricted principal. */
-bool authorizer_needs_group_topics(const struct actor *actor, enum operation operation) {
+/* As in Kafka, the group's own entries suffice for an ACL user. */
+bool authorizer_needs_group_topics(const struct actor *actor, enum operation operation,
+                                   struct slice group) {
   const struct right *right = &operations[operation].on[ON_GROUP];
   if (right->policy != POLICY_GROUP_TOPICS) return false;
   if (actor->kind == ACTOR_ANONYMOUS) return !authorizer_bypasses_acls(actor);
+  if (actor->entries_suffice && group.length &&
+      evaluate_right(actor, right, ACL_GROUP, group) == ACL_ALLOWS) {
+    return false;
+  }
   return actor->kind == ACTOR_USER &&
          !(is_admin(actor) && (right->permissions & CONFIG_PERMISSION_ADMIN));
 }

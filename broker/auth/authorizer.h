@@ -1,13 +1,18 @@
 /* Evaluates the rights of auth/operations.h for one client, from the cached users and ACLs.
  *
- * - A user with `admin` bypasses ACLs. Permissions and topic policies still apply.
- * - A restricted principal may do exactly what ACL entries allow, as in Kafka. It is a user without
- *   permissions, an external identity without a user, or any user without `admin` if the cluster
- *   requires ACLs.
- * - Any other user needs the permission and, if the resource has entries, an ALLOW entry, or else
- *   the topic's policy. An ALLOW entry can also stand in for `admin`.
+ * A user may do what its permissions allow, and what entries allow:
+ *
+ * - A permission covers the resources that no entry closes to the user (auth/acls.h), subject to
+ *   the topic's policy. With `admin`, it covers the closed ones too.
+ * - An ALLOW entry counts if the user also has the permission, or if that would be `admin`. An ACL
+ *   user needs none, and a user of the other kind that has no permissions may do nothing.
+ * - A restricted principal is an ACL user without permissions, as in Kafka. So is an external
+ *   identity without a user, and every user without `admin` if the cluster requires ACLs.
  * - While authentication is disabled, a client has all permissions. On a resource that has entries,
  *   it also needs an ALLOW entry for User:ANONYMOUS. Topic policies apply in addition.
+ *
+ * Both parts only grow with the user's permissions and ALLOW entries, and only shrink with its DENY
+ * entries. A new rule must keep that true; tests/e2e/security/test_rights_model.py checks it.
  *
  * These functions never query PostgreSQL; server/access.h loads the topics that they ask for. */
 #ifndef PGCURSUS_AUTH_AUTHORIZER_H
@@ -20,6 +25,7 @@
 
 struct identity;
 struct topic;
+struct user_rights;
 struct users;
 
 /* A client's standing at one moment. It borrows from the caches, so it must not be kept. */
@@ -34,12 +40,24 @@ struct actor {
   const char *user; /* the owner, for a delegation token; NULL: anonymous */
   const struct identity *identity;
   unsigned permissions; /* set of enum config_permission */
+  bool entries_suffice; /* an ALLOW entry needs no permission */
   const struct acls *acls;
 };
 
 /* A NULL `identity` is unauthenticated. */
 struct actor authorizer_find_actor(const struct users *users, const struct acls *acls,
                                    const struct identity *identity);
+
+/* The actor that `user` would be with these rights. NULL `rights`: authentication is disabled. */
+struct actor authorizer_make_actor(const struct acls *acls, const struct identity *identity,
+                                   const char *user, const struct user_rights *rights);
+
+/* What the actor's entries say about an ACL operation on a name as entries know it. */
+struct acl_findings authorizer_find_entries(const struct actor *actor, enum acl_resource resource,
+                                            struct slice name, enum acl_operation operation);
+
+/* Whether an ALLOW entry can give the actor this right. */
+bool authorizer_heeds_entries(const struct actor *actor, const struct right *right);
 
 /* Whether no ACL entry can deny the actor anything. */
 bool authorizer_bypasses_acls(const struct actor *actor);
@@ -77,8 +95,9 @@ struct slice authorizer_subject_topic(struct slice subject);
 bool authorizer_needs_subject_topics(const struct actor *actor, enum operation operation);
 
 /* Whether a decision on a group holds only if authorizer_allows_group_topic() is true for each of
- * its topics. */
-bool authorizer_needs_group_topics(const struct actor *actor, enum operation operation);
+ * its topics. An empty `group` stands for any. */
+bool authorizer_needs_group_topics(const struct actor *actor, enum operation operation,
+                                   struct slice group);
 bool authorizer_allows_group_topic(const struct actor *actor, const struct topic *topic);
 
 #endif

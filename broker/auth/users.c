@@ -25,7 +25,7 @@ static CONTROL_STATEMENT(
     login_users,
     .base.sql =
         "SELECT u.principal, u.permissions, u.scram_sha256, u.scram_sha512, u.fingerprint, u.owner,"
-        " u.expires_ms, u.user_id, a.required, pgcursus_internal.salt_secret()"
+        " u.expires_ms, u.user_id, u.kind, a.required, pgcursus_internal.salt_secret()"
         " FROM pgcursus_internal.require_authentication($1) a (required)"
         " LEFT JOIN pgcursus_internal.login_users() u ON true",
     .base.types = {DB_BOOL}, .is_repeatable = true, .skips_standby = true, );
@@ -38,6 +38,7 @@ enum user_column {
   USER_OWNER, /* of a delegation token */
   USER_EXPIRES_MS,
   USER_ID,
+  USER_KIND,
   USER_IS_REQUIRED, /* authentication is required */
   USER_SALT_SECRET,
 };
@@ -47,7 +48,7 @@ enum { DIGEST_KEY_SIZE = 32 };
 struct user {
   char *principal;
   uint8_t id[USER_ID_SIZE]; /* never reused; zero for a delegation token */
-  unsigned permissions;
+  struct user_rights rights;
   char *password;  /* of a configured user, whose credentials are derived on demand */
   bool has_digest; /* set if the plaintext is known, or after a login */
   uint8_t digest[PASSWORD_HASH_SIZE];
@@ -151,7 +152,7 @@ void users_set_configured(struct users *users, const struct config_users *config
     } else {
       random_bytes(user->id, sizeof user->id);
     }
-    user->permissions = item->permissions;
+    user->rights = item->rights;
     user->form = &decoy_default_form;
     set_password(users, user, slice_text(item->password));
   }
@@ -206,10 +207,10 @@ bool users_is_configured(const struct users *users, struct slice principal) {
   return find_in(users->configured, principal) != NULL;
 }
 
-bool users_find(const struct users *users, struct slice principal, unsigned *permissions) {
+bool users_find(const struct users *users, struct slice principal, struct user_rights *rights) {
   const struct user *user = find_owner(users, principal);
   if (user == NULL) return false;
-  *permissions = user->permissions;
+  *rights = user->rights;
   return true;
 }
 
@@ -288,7 +289,8 @@ static void add_row(struct users *users, struct user **set, const PGresult *rows
   struct slice fingerprint = db_get_bytes(rows, row, USER_FINGERPRINT);
   if (!principal.length || fingerprint.length != PASSWORD_HASH_SIZE) return;
   struct user *user = add(set, principal);
-  user->permissions = permissions_of(db_get_bytes(rows, row, USER_PERMISSIONS));
+  user->rights.permissions = permissions_of(db_get_bytes(rows, row, USER_PERMISSIONS));
+  user->rights.is_acl_user = slice_equals_text(db_get_bytes(rows, row, USER_KIND), "acl");
   memcpy(user->fingerprint, fingerprint.data, fingerprint.length);
   read_credential(user, db_get_bytes(rows, row, USER_SCRAM_SHA256));
   read_credential(user, db_get_bytes(rows, row, USER_SCRAM_SHA512));

@@ -60,9 +60,8 @@ void users_wait_until_known(struct users *users, struct table_wait *wait);
 /* Whether clients must authenticate. Before the table is loaded, only true is reliable. */
 bool users_must_log_in(const struct users *users);
 
-/* Looks up a principal's permissions (set of enum config_permission). False if it does not
- * exist. */
-bool users_find(const struct users *users, struct slice principal, unsigned *permissions)
+/* Looks up a principal's rights. False if it does not exist. */
+bool users_find(const struct users *users, struct slice principal, struct user_rights *rights)
     __attribute__((warn_unused_result));
 
 /* True if a user has this name. The ID of a delegation token is not the name of a user. */

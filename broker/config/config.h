@@ -90,11 +90,17 @@ struct config_listeners {
   bool is_listed; /* false: `listeners` is empty, and the only item is the default listener */
 };
 
+/* What the table users, or sasl_users, says about a user's rights. */
+struct user_rights {
+  unsigned permissions; /* set of enum config_permission */
+  bool is_acl_user;     /* the kind `acl`: an allow entry needs no permission */
+};
+
 struct config_user {
   char *principal;
   char *password;
-  unsigned permissions; /* set of enum config_permission */
-  char *problem;        /* validation error, fatal only with enable_sasl; or NULL */
+  struct user_rights rights;
+  char *problem; /* validation error, fatal only with enable_sasl; or NULL */
 };
 
 struct config_users {

@@ -48,7 +48,7 @@ static char *read_permissions(struct json_object *names, struct config_user *use
     const char *name = name_at(names, i);
     unsigned permission = config_permission_of(name), repeated = 0;
     for (size_t j = 0; j < i; j++) repeated += strcasecmp(name, name_at(names, j)) == 0;
-    user->permissions |= permission;
+    user->rights.permissions |= permission;
     if (user->problem || (permission && !repeated)) continue;
     user->problem = permission ? memory_format("has the permission %s twice", name)
                                : memory_format(
@@ -74,6 +74,13 @@ static bool is_password_key(const char *name) {
   return strcmp(name, "password") == 0 || strcmp(name, "token") == 0;
 }
 
+static char *read_kind(struct json_object *value, struct config_user *user) {
+  const char *kind = value ? json_object_get_string(value) : "";
+  user->rights.is_acl_user = strcmp(kind, "acl") == 0;
+  if (user->rights.is_acl_user || strcmp(kind, "permissions") == 0) return NULL;
+  return memory_format("invalid user kind \"%s\"; expected acl or permissions", kind);
+}
+
 static char *read_user(struct json_object *item, struct config_user *user) {
   char *error = NULL;
   user->principal = memory_copy_text("");
@@ -83,9 +90,11 @@ static char *read_user(struct json_object *item, struct config_user *user) {
       error = read_text(value, name, &user->principal);
     } else if (strcmp(name, "permissions") == 0) {
       error = read_permissions(value, user);
+    } else if (strcmp(name, "kind") == 0) {
+      error = read_kind(value, user);
     } else if (!is_password_key(name)) {
-      error = memory_format("unknown user key \"%s\"; expected principal, password or permissions",
-                            name);
+      error = memory_format(
+          "unknown user key \"%s\"; expected principal, password, permissions or kind", name);
     } else if (*user->password) {
       error = memory_copy_text("a user has both password and token; specify only one");
     } else if (!(error = read_text(value, name, &user->password)) && *user->password) {
@@ -93,6 +102,9 @@ static char *read_user(struct json_object *item, struct config_user *user) {
       user->password = memory_copy_text(json_object_get_string(value));
     }
     if (error) return error;
+  }
+  if (!json_object_object_get_ex(item, "kind", NULL)) {
+    user->rights.is_acl_user = user->rights.permissions == 0;
   }
   const char *problem = find_problem(user);
   if (!problem) return NULL;

@@ -147,8 +147,9 @@ const struct config_setting config_settings[] = {
             "If false, users without the admin permission may do only what ACLs allow. Once "
             "false, it applies to every broker on this database."),
     ROW(NULL, sasl_users, CONFIG_USERS, CONFIG_RELOADABLE, "[]",
-        "Static users: a list of {principal, password, permissions}; token is an alias of "
-        "password. A user without permissions may do only what ACLs allow. As a flag or variable, "
+        "Static users: a list of {principal, password, permissions, kind}; token is an alias of "
+        "password. The kind is acl for a user without permissions, and otherwise permissions. "
+        "State it, so that it stays when the permissions change. As a flag or variable, "
         "the path of a YAML file."),
 
     /* Listeners inherit from the rows above, which must therefore be parsed first. */

@@ -257,14 +257,16 @@ unsigned access_permissions(const struct request *request) {
   return access_actor(request).permissions;
 }
 
-void access_list_permissions(unsigned permissions, char list[ACCESS_PERMISSIONS_SIZE]) {
+void access_list_permissions(const struct request *request, char list[ACCESS_PERMISSIONS_SIZE]) {
+  const struct actor actor = access_actor(request);
   char *end = list;
   *end = '\0';
   for (const struct config_permission_name *row = config_permission_names; row->name; row++) {
-    if (!(permissions & row->permission)) continue;
+    if (!(actor.permissions & row->permission)) continue;
     if (end != list) *end++ = ',';
     end = stpcpy(end, row->name);
   }
+  if (actor.permissions && actor.entries_suffice) stpcpy(end, ",acl");
 }
 
 /* A deleted user becomes the empty name, which matches no user. */
@@ -351,7 +353,7 @@ static void access_on_groups_loaded(struct request *request, const struct contro
 void access_load_groups(struct request *request, const struct name_list *groups,
                         void (*on_done)(struct request *request)) {
   const struct actor actor = access_actor(request);
-  if (!authorizer_needs_group_topics(&actor, request->operation)) {
+  if (!authorizer_needs_group_topics(&actor, request->operation, slice_of(NULL, 0))) {
     on_done(request);
     return;
   }
@@ -373,13 +375,14 @@ void access_load_groups(struct request *request, const struct name_list *groups,
 
 bool access_describes_groups_by_topics(const struct request *request) {
   const struct actor actor = access_actor(request);
-  return authorizer_needs_group_topics(&actor, OPERATION_DESCRIBE_GROUP);
+  return !actor.entries_suffice &&
+         authorizer_needs_group_topics(&actor, OPERATION_DESCRIBE_GROUP, slice_of(NULL, 0));
 }
 
 enum access_outcome access_check_group(const struct request *request, struct slice group) {
   const struct actor actor = access_actor(request);
   if (!access_allows(request, ON_GROUP, group)) return ACCESS_GROUP_DENIED;
-  if (!authorizer_needs_group_topics(&actor, request->operation)) return ACCESS_GRANTED;
+  if (!authorizer_needs_group_topics(&actor, request->operation, group)) return ACCESS_GRANTED;
   const PGresult *rows = access_policy_rows(request);
   if (rows == NULL) return ACCESS_UNDECIDED;
   struct topic topic;
@@ -537,7 +540,8 @@ static bool access_knows_allowed(const struct request *request, bool is_of_group
 static bool access_needs_group_topics(const struct request *request,
                                       const struct access_claim *claim) {
   const struct actor actor = access_actor(request);
-  return claim->group.length && authorizer_needs_group_topics(&actor, request->operation);
+  return claim->group.length &&
+         authorizer_needs_group_topics(&actor, request->operation, claim->group);
 }
 
 static bool access_needs_subject_topics(const struct request *request,

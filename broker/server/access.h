@@ -96,9 +96,9 @@ bool access_bypasses_acls(const struct request *request);
 /* The permissions in effect for a request's client, as a set of enum config_permission. */
 unsigned access_permissions(const struct request *request);
 
-/* Writes the names of permissions, separated by commas. */
+/* Writes the client's permissions as the SQL function set_client() takes them. */
 enum { ACCESS_PERMISSIONS_SIZE = 64 };
-void access_list_permissions(unsigned permissions, char list[ACCESS_PERMISSIONS_SIZE]);
+void access_list_permissions(const struct request *request, char list[ACCESS_PERMISSIONS_SIZE]);
 
 /* Whether a request may perform its operation on a resource. A topic is judged as if it did not
  * exist, and a group without its topics. A subject needs an earlier access_check(). */

@@ -191,7 +191,7 @@ static const struct db_parameter *request_describe_client(struct request *reques
   const char *principal = request->identity->principal, *user = access_user(request);
   const char *protocol = request->front_end->protocol->name;
   char permissions[ACCESS_PERMISSIONS_SIZE];
-  access_list_permissions(access_permissions(request), permissions);
+  access_list_permissions(request, permissions);
   const char *const fields[CONTROL_CLIENT_FIELDS] = {
       [CONTROL_CLIENT_PRINCIPAL] = principal ? principal : AUDIT_ANONYMOUS,
       [CONTROL_CLIENT_USER] = user ? user : "",

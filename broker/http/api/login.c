@@ -202,16 +202,16 @@ void login_identify(struct api_call *call, void (*proceed)(struct api_call *call
 void login_show(struct api_call *call) {
   const struct front_end *front_end = call->request.front_end;
   const char *principal = api_principal(call);
-  unsigned permissions = CONFIG_PERMISSION_ALL;
+  struct user_rights rights = {.permissions = CONFIG_PERMISSION_ALL};
   bool must_log_in = users_must_log_in(front_end->services.users);
   if (must_log_in &&
-      (!principal || !users_find(front_end->services.users, slice_text(principal), &permissions))) {
+      (!principal || !users_find(front_end->services.users, slice_text(principal), &rights))) {
     if (!identity_is_external(call->request.identity)) principal = NULL;
-    permissions = 0;
+    rights.permissions = 0;
   }
   struct json_object *response = json_object_new_object(), *names = json_object_new_array();
   for (const struct config_permission_name *row = config_permission_names; row->name; row++) {
-    if (permissions & row->permission)
+    if (rights.permissions & row->permission)
       json_object_array_add(names, json_object_new_string(row->name));
   }
   json_object_object_add(response, "login_required", json_object_new_boolean(must_log_in));
@@ -250,8 +250,8 @@ static void on_authenticated(struct api_call *call) {
 void login_begin(struct api_call *call) {
   call->proceed = on_authenticated;
   struct slice principal = api_text(call, "principal");
-  unsigned permissions;
-  if (!users_find(call->request.front_end->services.users, principal, &permissions))
+  struct user_rights rights;
+  if (!users_find(call->request.front_end->services.users, principal, &rights))
     principal = text_trim(principal);
   exchange_claim_user(call->exchange, principal);
   access_login(&call->request, principal, api_text(call, "password"), on_login);

@@ -1,19 +1,29 @@
 /* Routes for ACL entries. They need the same rights as DescribeAcls, CreateAcls and DeleteAcls. */
 #include "admin/acl_entries.h"
+#include "admin/acl_keeping.h"
+#include "admin/acl_problems.h"
 #include "base/text.h"
 #include "base/text_json.h"
-#include "http/json.h"
+#include "http/management/rights_preview.h"
 #include "http/management/routes.h"
 
-/* The parameters and the JSON members for the parts of an entry. */
-static const char *const part_names[ACL_PARTS] = {"resource_type", "resource_name", "pattern_type",
-                                                  "principal",     "host",          "operation",
-                                                  "permission"};
+static CONTROL_STATEMENT(explained_acls,
+                         .base.sql = "SELECT * FROM pgcursus_internal.show_acl_entries(true)",
+                         .is_read_only = true);
+enum explained_column { EXPLAINED_IS_LEGACY = ACL_PARTS, EXPLAINED_PROBLEM };
+
+/* It writes the entries and rolls that back. */
+static CONTROL_STATEMENT(
+    acl_change_snapshot,
+    .base.sql = "SELECT pgcursus_internal.rights_snapshot($1::jsonb, $2, $3::jsonb)",
+    .base.types = {DB_TEXT, DB_BOOL, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .is_repeatable = true, .skips_standby = true);
 
 /* Reads the parts that the client has sent. The prefix of the principal is optional. */
 static struct acl_entry read_entry(struct api_call *call) {
   struct acl_entry entry;
-  for (int part = 0; part < ACL_PARTS; part++) entry.parts[part] = api_text(call, part_names[part]);
+  for (int part = 0; part < ACL_PARTS; part++)
+    entry.parts[part] = api_text(call, acl_part_names[part]);
   struct slice *principal = &entry.parts[ACL_PART_PRINCIPAL];
   const char *text = arena_copy_text(&call->request.arena, *principal);
   if (*text && (!strchr(text, ':') || strncmp(text, "role:", 5) == 0)) {
@@ -22,17 +32,118 @@ static struct acl_entry read_entry(struct api_call *call) {
   return entry;
 }
 
-static void append_entry(struct buffer *out, const struct acl_entry *entry, bool is_first) {
+/* Appends an element of an array, without its closing brace. */
+static void begin_entry(struct buffer *out, const struct acl_entry *entry, bool is_first) {
   if (!is_first) buffer_append_u8(out, ',');
   for (int part = 0; part < ACL_PARTS; part++) {
-    buffer_append_format(out, "%c\"%s\":", part ? ',' : '{', part_names[part]);
+    buffer_append_format(out, "%c\"%s\":", part ? ',' : '{', acl_part_names[part]);
     text_append_json_string(out, entry->parts[part]);
   }
-  buffer_append_u8(out, '}');
+}
+
+static void append_problem(struct buffer *out, const char *problem) {
+  buffer_append_text(out, ",\"problem\":");
+  if (problem) {
+    text_append_json_string(out, slice_text(problem));
+  } else {
+    buffer_append_text(out, "null");
+  }
 }
 
 static void reject_entry(struct api_call *call, const char *problem) {
   api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s.", problem);
+}
+
+/* ------------------------------------------------------------------ changes */
+
+/* Keeping access settles in two or three comparisons; see admin/acl_keeping.h. */
+constexpr unsigned MAX_COMPARISONS = 8;
+
+/* The state of a call that creates or deletes entries. It is released with the call. */
+struct entry_change {
+  struct acl_keeping keeping; /* its `entries` are those of the change */
+  bool removes;
+  unsigned comparisons;
+};
+
+static struct acl_entries entries_of(const struct entry_change *change) {
+  const struct buffer *entries = &change->keeping.entries;
+  return (struct acl_entries){.items = (struct acl_entry *)entries->data,
+                              .count = entries->length / sizeof(struct acl_entry)};
+}
+
+static void release_change(struct api_call *call) {
+  struct entry_change *change = call->request.state;
+  acl_keeping_release(&change->keeping);
+}
+
+static struct entry_change *begin_change(struct api_call *call, bool removes) {
+  struct entry_change *change = arena_allocate(&call->request.arena, sizeof *change);
+  *change = (struct entry_change){.keeping.arena = &call->request.arena, .removes = removes};
+  return change;
+}
+
+static void on_stored(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  const struct acl_change *stored = request->state;
+  if (api_query_failed(call, result)) return;
+  if (!stored->removes) {
+    buffer_append_format(&call->reply.body, ",\"created\":%lld", (long long)stored->added_count);
+  }
+  buffer_append_u8(&call->reply.body, '}');
+  api_respond(call);
+}
+
+static void compare_rights(struct api_call *call, struct entry_change *change);
+
+static void on_compared(struct api_call *call, const struct rights_diff *diff) {
+  struct entry_change *change = call->request.state;
+  struct buffer *body = &call->reply.body;
+  if (!change->removes && api_number(call, "keep_access") &&
+      change->comparisons < MAX_COMPARISONS && acl_keeping_extend(&change->keeping, diff)) {
+    compare_rights(call, change);
+    return;
+  }
+  const struct acl_entries entries = entries_of(change);
+  buffer_append_text(body, "{\"acls\":[");
+  for (size_t i = 0; i < entries.count; i++) {
+    begin_entry(body, &entries.items[i], i == 0);
+    if (!change->removes) append_problem(body, acl_find_problem(&call->request, &entries.items[i]));
+    buffer_append_u8(body, '}');
+  }
+  buffer_append_text(body, "],");
+  rights_preview_append(body, diff);
+  if (api_number(call, "preview")) {
+    buffer_append_u8(body, '}');
+    api_respond(call);
+    return;
+  }
+  struct acl_change *stored = acl_change_begin(&call->request);
+  for (size_t i = 0; i < entries.count; i++) acl_change_add_entry(stored, &entries.items[i]);
+  release_change(call);
+  call->on_free = nullptr;
+  acl_change_store(stored, change->removes, on_stored);
+}
+
+static void compare_rights(struct api_call *call, struct entry_change *change) {
+  struct request *request = &call->request;
+  const struct acl_entries entries = entries_of(change);
+  struct buffer json = {};
+  buffer_append_u8(&json, '[');
+  for (size_t i = 0; i < entries.count; i++) {
+    begin_entry(&json, &entries.items[i], i == 0);
+    buffer_append_u8(&json, '}');
+  }
+  buffer_append_u8(&json, ']');
+  struct slice text = arena_copy(&request->arena, buffer_slice(&json));
+  buffer_release(&json);
+  change->comparisons++;
+  request->state = change;
+  call->on_free = release_change;
+  rights_preview(
+      call, &acl_change_snapshot,
+      DB_VALUES(db_text(api_configured_users(request)), db_number(change->removes), db_text(text)),
+      on_compared);
 }
 
 /* ------------------------------------------------------------------ creating */
@@ -41,93 +152,34 @@ static void set_default(struct acl_entry *entry, enum acl_part part, const char 
   if (entry->parts[part].data == NULL) entry->parts[part] = slice_text(value);
 }
 
-static CONTROL_STATEMENT(
-    acl_entry_losses,
-    .base.sql = "SELECT * FROM pgcursus_internal.acl_entry_losses($1,$2,$3,$4,$5,$6,$7::jsonb,$8)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL},
-    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
-enum loss_column { LOSS_PRINCIPAL, LOSS_OPERATION, LOSS_RESOURCE };
-
-/* Its operation is a comma-separated list. */
-static struct acl_entry read_new_entry(struct api_call *call) {
+/* Adds an entry for each operation. Returns NULL, or the problem. */
+static const char *read_new_entries(struct api_call *call, struct buffer *entries) {
   struct acl_entry entry = read_entry(call);
   set_default(&entry, ACL_PART_PATTERN, "literal");
   set_default(&entry, ACL_PART_HOST, "*");
   set_default(&entry, ACL_PART_PERMISSION, "allow");
-  return entry;
-}
-
-/* Adds an entry for each operation to the change and the response. Returns NULL, or the problem. */
-static const char *add_new_entries(struct api_call *call, struct acl_change *change) {
-  struct acl_entry entry = read_new_entry(call);
   struct slice listed = entry.parts[ACL_PART_OPERATION], operation;
+  struct acl_change *checked = acl_change_begin(&call->request);
   const char *problem = NULL;
   for (int count = 0; !problem && text_take_item(&listed, ',', &operation); count++) {
     entry.parts[ACL_PART_OPERATION] = text_trim(operation);
-    problem = count < ACL_OPERATIONS ? acl_change_add_named(change, &entry) : "too many operations";
-    append_entry(&call->reply.body, &entry, count == 0);
+    problem =
+        count < ACL_OPERATIONS ? acl_change_add_named(checked, &entry) : "too many operations";
+    buffer_append(entries, &entry, sizeof entry);
   }
-  return problem;
-}
-
-/* Likewise the entries that preserve the access in the rows of `acl_entry_losses`. */
-static void add_keeping_entries(struct api_call *call, struct acl_change *change,
-                                const PGresult *losses) {
-  for (int row = 0; row < PQntuples(losses); row++) {
-    const struct acl_entry entry = {
-        {[ACL_PART_RESOURCE] = api_text(call, "resource_type"),
-         [ACL_PART_NAME] = db_get_bytes(losses, row, LOSS_RESOURCE),
-         [ACL_PART_PATTERN] = slice_text("literal"),
-         [ACL_PART_PRINCIPAL] = db_get_bytes(losses, row, LOSS_PRINCIPAL),
-         [ACL_PART_HOST] = slice_text("*"),
-         [ACL_PART_OPERATION] = db_get_bytes(losses, row, LOSS_OPERATION),
-         [ACL_PART_PERMISSION] = slice_text("allow")}};
-    acl_change_add_entry(change, &entry);
-    append_entry(&call->reply.body, &entry, false);
-  }
-}
-
-static void create_on_stored(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  const struct acl_change *change = request->state;
-  if (api_query_failed(call, result)) return;
-  buffer_append_format(&call->reply.body, ",\"created\":%lld}", (long long)change->added_count);
-  api_respond(call);
-}
-
-static void create_on_losses(struct request *request, const struct control_result *result) {
-  struct api_call *call = api_call_of(request);
-  struct buffer *body = &call->reply.body;
-  if (api_query_failed(call, result)) return;
-  bool keeps_access = api_number(call, "keep_access");
-  struct acl_change *change = acl_change_begin(request);
-  buffer_append_text(body, "{\"acls\":[");
-  const char *problem = add_new_entries(call, change);
-  if (keeps_access) add_keeping_entries(call, change, result->rows);
-  buffer_append_u8(body, ']');
-  if (!keeps_access) {
-    buffer_append_u8(body, ',');
-    json_append_rows(body, "losses", result->rows);
-  }
-  if (problem) {
-    acl_change_discard(change);
-    reject_entry(call, problem);
-  } else if (api_number(call, "preview")) {
-    acl_change_discard(change);
-    buffer_append_u8(body, '}');
-    api_respond(call);
-  } else {
-    acl_change_store(change, false, create_on_stored);
-  }
+  acl_change_discard(checked);
+  return entries->length ? problem : "An operation is required";
 }
 
 static void create_acls(struct api_call *call) {
-  const struct acl_entry entry = read_new_entry(call);
-  struct db_value values[ACL_PARTS + 1]; /* all parts but the last, which is the permission */
-  for (int part = 0; part < ACL_PARTS - 1; part++) values[part] = db_text(entry.parts[part]);
-  values[ACL_PARTS - 1] = db_text(api_configured_users(&call->request));
-  values[ACL_PARTS] = db_number(api_number(call, "keep_access"));
-  request_query(&call->request, &acl_entry_losses, values, create_on_losses);
+  struct entry_change *change = begin_change(call, false);
+  const char *problem = read_new_entries(call, &change->keeping.entries);
+  if (problem) {
+    acl_keeping_release(&change->keeping);
+    reject_entry(call, problem);
+  } else {
+    compare_rights(call, change);
+  }
 }
 
 /* ------------------------------------------------------------------ listing and deleting */
@@ -144,7 +196,7 @@ static void find_acls(struct api_call *call, request_callback on_rows) {
   memcpy(filter->parts, wanted.parts, sizeof filter->parts);
   filter->is_of_resource = api_number(call, "match");
   call->request.state = filter;
-  acl_entries_list(&call->request, on_rows);
+  request_query(&call->request, &explained_acls, NULL, on_rows);
 }
 
 static void list_on_rows(struct request *request, const struct control_result *result) {
@@ -156,9 +208,14 @@ static void list_on_rows(struct request *request, const struct control_result *r
   for (size_t i = 0; i < entries.count; i++) {
     if (!acl_filter_matches(request->state, &entries.items[i])) continue;
     int64_t position = total++ - skip;
-    if (position >= 0 && position < limit) {
-      append_entry(&call->reply.body, &entries.items[i], position == 0);
-    }
+    if (position < 0 || position >= limit) continue;
+    struct buffer *body = &call->reply.body;
+    begin_entry(body, &entries.items[i], position == 0);
+    append_problem(body, db_is_null(result->rows, (int)i, EXPLAINED_PROBLEM)
+                             ? acl_find_problem(request, &entries.items[i])
+                             : PQgetvalue(result->rows, (int)i, EXPLAINED_PROBLEM));
+    bool is_legacy = db_get_bool(result->rows, (int)i, EXPLAINED_IS_LEGACY);
+    buffer_append_format(body, ",\"is_legacy\":%s}", is_legacy ? "true" : "false");
   }
   buffer_append_format(&call->reply.body, "],\"total\":%lld}", (long long)total);
   api_respond(call);
@@ -172,16 +229,12 @@ static void delete_on_rows(struct request *request, const struct control_result 
   struct api_call *call = api_call_of(request);
   if (api_query_failed(call, result)) return;
   const struct acl_entries entries = acl_entries_listed(request, result);
-  struct acl_change *change = acl_change_begin(request);
-  size_t count = 0;
-  buffer_append_text(&call->reply.body, "{\"acls\":[");
+  struct entry_change *change = begin_change(call, true);
   for (size_t i = 0; i < entries.count; i++) {
     if (!acl_filter_matches(request->state, &entries.items[i])) continue;
-    append_entry(&call->reply.body, &entries.items[i], count++ == 0);
-    if (!api_number(call, "preview")) acl_change_add_entry(change, &entries.items[i]);
+    buffer_append(&change->keeping.entries, &entries.items[i], sizeof *entries.items);
   }
-  buffer_append_text(&call->reply.body, "]}");
-  acl_change_store(change, true, api_respond_empty);
+  compare_rights(call, change);
 }
 
 static void delete_acls(struct api_call *call) {
@@ -215,8 +268,8 @@ const struct api_route acl_routes[] = {
       PAGE_PARAMETERS},
      .is_sensitive = true,
      .handle = list_acls,
-     .response = "`acls`, each with the first seven parameters; and `total`, their number before "
-                 "paging."},
+     .response = "`acls`, each with the first seven parameters, `is_legacy`, and the `problem` if "
+                 "it has no effect on its principal; and `total`, their number before paging."},
     {"POST",
      "/acls",
      {OPERATION_ALTER_CLUSTER},
@@ -229,17 +282,14 @@ const struct api_route acl_routes[] = {
       OPTIONAL("host", "`*` (default), an address or a range"),
       REQUIRED("operation", "Comma-separated operations, such as `read,describe_configs`"),
       OPTIONAL("permission", "`allow` (default) or `deny`"),
-      OPTIONAL("keep_access", "Also create the entries that prevent the `losses`", .type = DB_BOOL,
-               .has_default = true),
+      OPTIONAL("keep_access", "Also create the entries that preserve all other access",
+               .type = DB_BOOL, .has_default = true),
       OPTIONAL("preview", "Respond without creating anything", .type = DB_BOOL,
                .has_default = true)},
      .is_sensitive = true,
      .handle = create_acls,
-     .response =
-         "`acls`, the entries, and `created`, the number that did not exist. Without "
-         "`keep_access`, also `losses`: the `principal` and "
-         "`operation` that lose access because a resource gets its first entry, with the first "
-         "`resource_name` and the `resource_count`."},
+     .response = "`acls`, the entries, each with its `problem`; `created`, the number that did not "
+                 "exist; and " RIGHTS_PREVIEW},
     {"DELETE",
      "/acls",
      {OPERATION_ALTER_CLUSTER},
@@ -249,6 +299,6 @@ const struct api_route acl_routes[] = {
                        .has_default = true)},
      .is_sensitive = true,
      .handle = delete_acls,
-     .response = "`acls`, the deleted entries."},
+     .response = "`acls`, the deleted entries; and " RIGHTS_PREVIEW},
     {0},
 };

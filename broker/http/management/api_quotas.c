@@ -116,6 +116,9 @@ static void store_quota(struct api_call *call, bool removes_all) {
     problem = "The principal of a quota is a name without \"User:\"";
   } else if (quota.user.length > MAX_NAME_LENGTH || quota.client_id.length > MAX_NAME_LENGTH) {
     problem = "A principal or a client ID must have at most 1000 bytes";
+  } else if (client_quota_check(&quota)) {
+    problem =
+        arena_format(&call->request.arena, "Invalid principal: %s", client_quota_check(&quota));
   }
   if (problem) {
     api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter", "%s.", problem);

@@ -245,7 +245,7 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
                  "permission denied: altering quotas requires the admin permission");
     return false;
   }
-  struct slice names[QUOTA_NAMES];
+  struct slice names[QUOTA_NAMES] = {};
   struct quota_rates rates = quota_rates_unchanged();
   const char *reason = quota_read_names(call, entry, names);
   if (reason == NULL &&
@@ -254,11 +254,11 @@ static bool quota_begin(struct kafka_call *call, int32_t index) {
   }
   if (reason == NULL)
     reason = quota_read_rates(call, entry, names[PART_CLIENT_ID].length > 0, &rates);
+  const struct client_quota quota = {names[PART_USER], names[PART_CLIENT_ID], rates};
+  if (reason == NULL) reason = client_quota_check(&quota);
   if (reason) quota_reject(row, KAFKA_INVALID_REQUEST, reason);
   if (reason || request->validate_only) return false;
-  client_quotas_set(&call->request,
-                    &(struct client_quota){names[PART_USER], names[PART_CLIENT_ID], rates},
-                    quota_on_set);
+  client_quotas_set(&call->request, &quota, quota_on_set);
   return true;
 }
 

@@ -1,10 +1,10 @@
 /* `acl` commands: list, create and delete ACL entries. */
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api_client.h"
 #include "base/memory.h"
+#include "rights.h"
 
 static const struct api_column columns[] = {{"PRINCIPAL", "principal", TABLE_TEXT},
                                             {"PERMISSION", "permission", TABLE_TEXT},
@@ -12,7 +12,18 @@ static const struct api_column columns[] = {{"PRINCIPAL", "principal", TABLE_TEX
                                             {"RESOURCE TYPE", "resource_type", TABLE_TEXT},
                                             {"RESOURCE NAME", "resource_name", TABLE_TEXT},
                                             {"PATTERN", "pattern_type", TABLE_TEXT},
-                                            {"HOST", "host", TABLE_TEXT}};
+                                            {"HOST", "host", TABLE_TEXT},
+                                            {"NO EFFECT, BECAUSE", "problem", TABLE_TEXT}};
+
+/* The last column appears only if an entry needs it. */
+static int print_entries(const struct cli *cli, struct json_object *response) {
+  struct json_object *entries = api_member(response, "acls");
+  bool has_problem = false;
+  for (size_t i = 0; i < api_length(entries); i++) {
+    has_problem |= api_member(json_object_array_get_idx(entries, i), "problem") != NULL;
+  }
+  return api_print_list(cli, entries, columns, sizeof columns / sizeof *columns - !has_problem);
+}
 
 /* The options that name a resource. Entries name the last three as topics with a prefix. */
 static const struct {
@@ -115,45 +126,30 @@ int cmd_acl_list(struct cli *cli, int argc, char **argv) {
   json_object_object_add(parameters, "match", json_object_new_boolean(true));
   status = api_request_all(cli, "GET /acls", parameters, "acls", &response);
   if (status == EXIT_DONE) {
-    status = api_print_list(cli, api_member(response, "acls"), API_COLUMNS(columns));
+    status = print_entries(cli, response);
   }
   json_object_put(response);
   return status;
-}
-
-/* Unlike a notice, this is also printed with --quiet. */
-static void report_losses(struct json_object *losses, bool is_dry_run) {
-  for (size_t i = 0; i < api_length(losses); i++) {
-    struct json_object *loss = json_object_array_get_idx(losses, i);
-    int64_t others = api_integer(loss, "resource_count") - 1;
-    char more[48] = "";
-    if (others) snprintf(more, sizeof more, " and %" PRId64 " more", others);
-    (void)cli_error("%s %s %s access to %s%s", api_string(loss, "principal"),
-                    is_dry_run ? "would lose" : "has lost", api_string(loss, "operation"),
-                    api_string(loss, "resource_name"), more);
-  }
-  if (api_length(losses) == 0) return;
-  (void)cli_error(is_dry_run ? "to keep that access, use --keep-access"
-                             : "to give that access back, create an entry for each principal");
 }
 
 int cmd_acl_create(struct cli *cli, int argc, char **argv) {
   bool is_dry_run = false, keeps_access = false;
   const struct option_spec own[] = {
       {0, "keep-access", NULL, OPTION_FLAG, &keeps_access, 0, 0,
-       "If this is a resource's first entry, also create entries for the users and roles that can "
-       "read or write it now."},
+       "Also create the entries that let all users and roles keep the access that these entries do "
+       "not name."},
       {0, "dry-run", NULL, OPTION_FLAG, &is_dry_run, 0, 0,
-       "Only print the entries, and who would lose access."},
+       "Only print the entries, and who would gain and lose access."},
   };
   const struct option_usage usage = {
       .command = "acl create",
       .synopsis = "--principal PRINCIPAL --operation NAME[,NAME...] [options]",
       .description =
           "Creates an ACL entry on one resource for each operation. By default, it allows access "
-          "from any host. Once a resource has an entry, roles, users without the admin permission, "
+          "from any host. Once a resource has an entry, all other roles, users without the admin "
+          "permission, "
           "and clients without a login (ANONYMOUS) need one that allows their access. The command "
-          "names those that lose it.",
+          "names those that gain and lose access.",
       .examples =
           "  pgcursus acl create --principal billing --operation read --topic orders\n"
           "  pgcursus acl create --principal billing --operation read --group billing- "
@@ -174,8 +170,13 @@ int cmd_acl_create(struct cli *cli, int argc, char **argv) {
   json_object_object_add(parameters, "preview", json_object_new_boolean(is_dry_run));
   status = api_request(cli, "POST /acls", parameters, &response);
   if (status == EXIT_DONE) {
-    status = api_print_list(cli, api_member(response, "acls"), API_COLUMNS(columns));
-    report_losses(api_member(response, "losses"), is_dry_run);
+    status = print_entries(cli, response);
+    rights_report(cli, response, is_dry_run);
+    if (!keeps_access && api_length(api_member(response, "losses"))) {
+      (void)cli_error(is_dry_run
+                          ? "to keep the access that these entries do not deny, use --keep-access"
+                          : "to give access back, create an entry for each principal");
+    }
   }
   json_object_put(response);
   return status;
@@ -183,8 +184,9 @@ int cmd_acl_create(struct cli *cli, int argc, char **argv) {
 
 int cmd_acl_delete(struct cli *cli, int argc, char **argv) {
   bool is_dry_run = false;
-  const struct option_spec dry_run = {0,           "dry-run", NULL, OPTION_FLAG,
-                                      &is_dry_run, 0,         0,    "Only print the entries."};
+  const struct option_spec dry_run = {
+      0,           "dry-run", NULL, OPTION_FLAG,
+      &is_dry_run, 0,         0,    "Only print the entries, and who would gain and lose access."};
   const struct option_usage usage = {
       .command = "acl delete",
       .synopsis = "[options]",
@@ -208,7 +210,8 @@ int cmd_acl_delete(struct cli *cli, int argc, char **argv) {
     (void)cli_error("no ACL entry matches. To see the entries, run: pgcursus acl list");
     status = EXIT_REJECTED;
   } else {
-    status = api_print_list(cli, api_member(response, "acls"), API_COLUMNS(columns));
+    status = print_entries(cli, response);
+    rights_report(cli, response, is_dry_run);
   }
   json_object_put(response);
   return status;

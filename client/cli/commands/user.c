@@ -15,6 +15,7 @@
 #include "base/json_scan.h"
 #include "cli.h"
 #include "database.h"
+#include "rights.h"
 #include "target.h"
 
 enum { GENERATED_LENGTH = 43, MAX_PASSWORD_LENGTH = 4096, SHORT_PASSWORD = 20 };
@@ -98,11 +99,39 @@ static int make_output_private(void) {
                    strerror(errno));
 }
 
+/* ---- previews -------------------------------------------------------------------------------- */
+
+/* Requests a preview as api_request() does. Only a dry run reports an error response, since the
+ * change gets the same one; `*preview` is then NULL. */
+static int request_preview(struct cli *cli, const char *route, struct json_object *parameters,
+                           bool is_dry_run, struct json_object **preview) {
+  *preview = NULL;
+  if (cli->target == TARGET_DATABASE) {
+    json_object_put(parameters);
+    return is_dry_run ? cli_error("--dry-run needs a broker, so omit --database") : EXIT_DONE;
+  }
+  int http_status;
+  int status = api_try(cli, route, parameters, preview, &http_status);
+  if (status != EXIT_DONE || http_status < 400) return status;
+  if (is_dry_run) status = api_report(cli, *preview, http_status);
+  json_object_put(*preview);
+  *preview = NULL;
+  return status;
+}
+
+/* Reports and releases the preview of a change that has ended with `status`, and returns that. */
+static int report_preview(const struct cli *cli, struct json_object *preview, bool is_dry_run,
+                          int status) {
+  if (status == EXIT_DONE) rights_report(cli, preview, is_dry_run);
+  json_object_put(preview);
+  return status;
+}
+
 /* ---- user add -------------------------------------------------------------------------------- */
 
 struct user_add {
-  const char *permissions, *password_file, *save_password;
-  bool ask, keep_password, replace;
+  const char *permissions, *kind, *password_file, *save_password;
+  bool ask, keep_password, replace, is_dry_run;
 };
 
 static int choose_password(const struct cli *cli, const struct user_add *add, bool *is_generated,
@@ -128,9 +157,10 @@ static int choose_password(const struct cli *cli, const struct user_add *add, bo
   return status;
 }
 
-/* The arguments of set_user(). A NULL credential or `permissions` keeps the current value. */
+/* The arguments of set_user(). A NULL credential, `permissions` or `kind` keeps the current value.
+ */
 struct user_record {
-  const char *principal, *permissions, *credentials[PASSWORD_ALGORITHMS];
+  const char *principal, *permissions, *kind, *credentials[PASSWORD_ALGORITHMS];
   bool replaces;
 };
 
@@ -138,13 +168,17 @@ static int store_in_database(struct cli *cli, const struct user_record *user, bo
   int status;
   PGconn *database = database_connect(cli, &status);
   if (!database) return status;
-  const char *values[] = {user->principal, user->permissions, user->credentials[PASSWORD_SHA256],
-                          user->credentials[PASSWORD_SHA512], user->replaces ? "t" : "f"};
+  const char *values[] = {user->principal,
+                          user->permissions,
+                          user->credentials[PASSWORD_SHA256],
+                          user->credentials[PASSWORD_SHA512],
+                          user->replaces ? "t" : "f",
+                          user->kind};
   PGresult *result = database_change(
       database,
       "SELECT pgcursus.set_user($1::text, string_to_array(replace($2::text, ' ', ''), ','),"
-      " $3::text, $4::text, $5::boolean)",
-      5, values, NULL, NULL);
+      " $3::text, $4::text, $5::boolean, $6::text)",
+      6, values, NULL, NULL);
   if (PQresultStatus(result) == PGRES_TUPLES_OK) {
     *is_new = strcmp(PQgetvalue(result, 0, 0), "t") == 0;
   } else {
@@ -168,7 +202,7 @@ static int store_through_broker(struct cli *cli, const struct user_record *user,
                   API_FIELDS({"principal", user->principal}, {"permissions", user->permissions},
                              {"scram_sha256", user->credentials[PASSWORD_SHA256]},
                              {"scram_sha512", user->credentials[PASSWORD_SHA512]},
-                             {"replace", user->replaces ? "true" : "false"}),
+                             {"replace", user->replaces ? "true" : "false"}, {"kind", user->kind}),
                   &response);
   *is_new = api_flag(response, "is_new");
   json_object_put(response);
@@ -185,6 +219,7 @@ static int store_user(struct cli *cli, const char *principal, const struct user_
                       const char *password, bool *is_new) {
   struct user_record user = {.principal = principal,
                              .permissions = add->permissions,
+                             .kind = add->kind,
                              .replaces = add->replace || add->keep_password};
   struct buffer texts[PASSWORD_ALGORITHMS] = {0};
   struct credential credential = {.salt = credential_random_salt(PASSWORD_HASH_ITERATIONS)};
@@ -246,8 +281,12 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   const struct option_spec options[] = {
       {0, "permissions", "LIST", OPTION_TEXT, &add.permissions, 0, 0,
        "Comma-separated permissions: admin, topic.read, topic.write, group, transaction or *. "
-       "A user with none may do only what ACLs allow. Default: none, or the current ones with "
-       "--replace."},
+       "Default: none, or the current ones with --replace."},
+      {0, "kind", "KIND", OPTION_TEXT, &add.kind, 0, 0,
+       "acl: the user may do whatever ACL entries allow. permissions: entries count only within "
+       "its permissions. Default: the current kind, or acl for a new user without permissions."},
+      {0, "dry-run", NULL, OPTION_FLAG, &add.is_dry_run, 0, 0,
+       "Only print what the user would gain and lose."},
       {0, "save-password", "FILE", OPTION_TEXT, &add.save_password, 0, 0,
        "Write the generated password to FILE, which must not exist and which only you can read."},
       {0, "password-file", "FILE", OPTION_TEXT, &add.password_file, 0, 0,
@@ -255,7 +294,7 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
       {0, "replace", NULL, OPTION_FLAG, &add.replace, 0, 0,
        "Replace the password of an existing user, and its permissions if they are given."},
       {0, "keep-password", NULL, OPTION_FLAG, &add.keep_password, 0, 0,
-       "Change the permissions only."},
+       "Change only the permissions or the kind."},
       {0, "ask", NULL, OPTION_FLAG, &add.ask, 0, 0, "Prompt for the password on the terminal."},
       target_database_option(cli),
   };
@@ -280,8 +319,8 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  if (add.keep_password && !add.permissions) {
-    return cli_error("user add: --keep-password requires --permissions");
+  if (add.keep_password && !add.permissions && !add.kind) {
+    return cli_error("user add: --keep-password requires --permissions or --kind");
   }
   if (add.keep_password + add.ask + (add.password_file != NULL) > 1) {
     return cli_error("user add: give only one of --password-file, --ask and --keep-password");
@@ -294,7 +333,13 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
   if (add.save_password && strcmp(add.save_password, "-") == 0) {
     return cli_error("user add: omit --save-password to print the password");
   }
-  return add_user(cli, &add, argv[0]);
+  struct json_object *preview;
+  status = request_preview(
+      cli, "GET /users/{principal}/effects/change",
+      API_FIELDS({"principal", argv[0]}, {"permissions", add.permissions}, {"kind", add.kind}),
+      add.is_dry_run, &preview);
+  if (status == EXIT_DONE && !add.is_dry_run) status = add_user(cli, &add, argv[0]);
+  return report_preview(cli, preview, add.is_dry_run, status);
 }
 
 /* ---- user remove, user list ------------------------------------------------------------------ */
@@ -314,7 +359,10 @@ static int remove_from_database(struct cli *cli, const char *principal) {
 }
 
 int cmd_user_remove(struct cli *cli, int argc, char **argv) {
-  const struct option_spec options[] = {target_database_option(cli)};
+  bool is_dry_run = false;
+  const struct option_spec options[] = {
+      {0, "dry-run", NULL, OPTION_FLAG, &is_dry_run, 0, 0, "Only print what the user would lose."},
+      target_database_option(cli)};
   struct option_usage usage = {
       .command = "user remove",
       .target = TARGET_BROKER_OR_DATABASE,
@@ -328,8 +376,15 @@ int cmd_user_remove(struct cli *cli, int argc, char **argv) {
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 1, &words, &status)) return status;
-  if (cli->target == TARGET_DATABASE) return remove_from_database(cli, argv[0]);
-  return api_request(cli, "DELETE /users/{principal}", API_FIELDS({"principal", argv[0]}), NULL);
+  struct json_object *preview;
+  status = request_preview(cli, "GET /users/{principal}/effects/delete",
+                           API_FIELDS({"principal", argv[0]}), is_dry_run, &preview);
+  if (status == EXIT_DONE && !is_dry_run) {
+    status = cli->target == TARGET_DATABASE ? remove_from_database(cli, argv[0])
+                                            : api_request(cli, "DELETE /users/{principal}",
+                                                          API_FIELDS({"principal", argv[0]}), NULL);
+  }
+  return report_preview(cli, preview, is_dry_run, status);
 }
 
 /* Builds the response that GET /users would have without sasl_users. */
@@ -337,11 +392,11 @@ static int list_from_database(struct cli *cli, struct json_object **response) {
   int status;
   PGconn *database = database_connect(cli, &status);
   if (!database) return status;
-  PGresult *result =
-      PQexec(database,
-             "SELECT json_build_object('users', json_agg(u)) FROM (SELECT principal, permissions,"
-             " 'database' AS source, to_char(changed_at AT TIME ZONE 'UTC',"
-             " 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"') AS changed_at FROM pgcursus.list_users()) u");
+  PGresult *result = PQexec(
+      database,
+      "SELECT json_build_object('users', json_agg(u)) FROM (SELECT principal, permissions, kind,"
+      " 'database' AS source, to_char(changed_at AT TIME ZONE 'UTC',"
+      " 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"') AS changed_at FROM pgcursus.list_users()) u");
   if (PQresultStatus(result) == PGRES_TUPLES_OK) {
     *response = json_scan_parse_own(slice_text(PQgetvalue(result, 0, 0)));
   } else {
@@ -356,7 +411,8 @@ int cmd_user_list(struct cli *cli, int argc, char **argv) {
   static const struct api_column columns[] = {{"PRINCIPAL", "principal", TABLE_TEXT},
                                               {"PERMISSIONS", "permissions", TABLE_LIST},
                                               {"SOURCE", "source", TABLE_TEXT},
-                                              {"CHANGED AT", "changed_at", TABLE_TEXT}};
+                                              {"CHANGED AT", "changed_at", TABLE_TEXT},
+                                              {"KIND", "kind", TABLE_TEXT}};
   const struct option_spec options[] = {target_database_option(cli)};
   struct option_usage usage = {
       .command = "user list",

@@ -78,6 +78,10 @@ export const get = <T>(path: string, query?: Query, signal?: AbortSignal): Promi
 export const ask = <T>(path: string, body: object, signal?: AbortSignal): Promise<T> =>
   request('POST', path, { body, signal });
 
+// Likewise for the preview of a DELETE.
+export const askDeletion = <T>(path: string, body: object, signal?: AbortSignal): Promise<T> =>
+  request('DELETE', path, { body, signal });
+
 // A request that changes something. Its error says so if the change may have been made all the same.
 export async function send<T = undefined>(
   method: 'POST' | 'PUT' | 'PATCH' | 'DELETE',

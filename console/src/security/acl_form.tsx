@@ -1,14 +1,13 @@
-// The dialog that creates ACL entries, with a preview of who loses access by them.
+// The dialog that creates ACL entries, with a preview of who gains and loses access by them.
 
 import type { ReactNode } from 'react';
 import { ask, send } from '../core/api';
 import { plural } from '../core/format';
-import { useLoader } from '../core/loader';
 import { Dialog } from '../parts/dialog';
 import { CheckList, Checkbox, type Choice, Select, TextField, useForm } from '../parts/fields';
 import { present } from '../parts/layout';
-import { Loaded } from '../parts/loaded';
-import { typedUserName, unknownUserNote, useStandings, userName } from './security_parts';
+import { RightsEffects, type RightsPreview, usePreview } from './preview';
+import { typedUserName } from './security_parts';
 
 // The operations that mean something for each type of resource, besides `all`.
 const operations: Record<string, string[]> = {
@@ -24,15 +23,9 @@ export const spaced = (word: string): string => word.replaceAll('_', ' ');
 const choicesOf = (words: string[]) => words.map((word): Choice<string> => [word, spaced(word)]);
 export const resourceTypes = choicesOf(Object.keys(operations));
 
-interface Loss {
-  principal: string;
-  operation: string;
-  resource_name: string;
-  resource_count: number;
+interface CreationPreview extends RightsPreview {
+  acls: { operation: string; problem: string | null }[];
 }
-
-const lossText = ({ principal, operation, resource_name: name, resource_count: count }: Loss) =>
-  `${userName(principal)}: ${operation} on ${name}${count > 1 ? ` and ${count - 1} more` : ''}`;
 
 export function CreateAcls({ principal }: { principal: string }): ReactNode {
   const [form, bind] = useForm({
@@ -58,21 +51,19 @@ export function CreateAcls({ principal }: { principal: string }): ReactNode {
     operation: offered.filter((each) => form.operations.includes(each)).join(','),
   };
   const isComplete = Boolean(user && entry.host && entry.resource_name && entry.operation);
-  const readLosses = async (signal?: AbortSignal) =>
-    (await ask<{ losses: Loss[] }>('/acls', { ...entry, preview: true }, signal)).losses;
-  const preview = useLoader(isComplete && entry, null, readLosses);
-  const standing = useStandings()(user);
+  const request = { ...entry, keep_access: form.keepsAccess };
+  const preview = usePreview(isComplete && request, (signal) =>
+    ask<CreationPreview>('/acls', { ...request, preview: true }, signal),
+  );
+  // The requested entries come before those that keep access.
+  const requestedCount = entry.operation.split(',').length;
+  const ineffective = preview.data?.acls.slice(0, requestedCount).filter(({ problem }) => problem) ?? [];
+  const keptCount = (preview.data?.acls.length ?? requestedCount) - requestedCount;
+  const hasLosses = preview.data?.effects.some(({ kind }) => kind === 'loss');
 
   async function create() {
-    if (JSON.stringify(await readLosses()) !== JSON.stringify(preview.data))
-      throw new Error(
-        'Nothing was created, because other users are now affected. Check the list, and choose Create again.',
-      );
-    const keepsAccess = form.keepsAccess && preview.data!.length > 0;
-    const { acls, created } = await send<{ acls: unknown[]; created: number }>('POST', '/acls', {
-      ...entry,
-      keep_access: keepsAccess,
-    });
+    await preview.confirm();
+    const { acls, created } = await send<{ acls: unknown[]; created: number }>('POST', '/acls', request);
     const entries = (count: number) => plural(count, 'ACL entry', 'ACL entries');
     return present([
       created > 0 && `Created ${entries(created)}.`,
@@ -80,7 +71,7 @@ export function CreateAcls({ principal }: { principal: string }): ReactNode {
     ]).join(' ');
   }
   return (
-    <Dialog title="Create ACL entries" button="Create" isReady={Boolean(preview.data)} onSubmit={create}>
+    <Dialog title="Create ACL entries" button="Create" isReady={preview.isShown} onSubmit={create}>
       <div className="row">
         <TextField
           label="Principal"
@@ -91,13 +82,6 @@ export function CreateAcls({ principal }: { principal: string }): ReactNode {
         />
         <Select label="Permission" hint="Deny overrides allow" choices={['allow', 'deny']} {...bind('permission')} />
       </div>
-      {standing && (
-        <p className="caution">
-          {standing === 'admin'
-            ? `${user} is an administrator, to whom ACL entries do not apply.`
-            : unknownUserNote(user)}
-        </p>
-      )}
       <div className="row">
         <Select label="Resource type" choices={resourceTypes} {...bind('type')} />
         <TextField label="Host" hint="An address, a range, or * for any" required {...bind('host')} />
@@ -110,21 +94,20 @@ export function CreateAcls({ principal }: { principal: string }): ReactNode {
       )}
       <CheckList legend="Operations" choices={choicesOf(offered)} {...bind('operations')} />
       {isComplete ? (
-        <Loaded load={preview}>
-          {(losses) =>
-            losses.length > 0 && (
-              <fieldset className="caution">
-                <legend>Once a resource has entries, only those that they allow can use it. These lose access:</legend>
-                <ul>
-                  {losses.map((loss, i) => (
-                    <li key={i}>{lossText(loss)}</li>
-                  ))}
-                </ul>
-                <Checkbox {...bind('keepsAccess')}>Keep this access, by creating an entry for each</Checkbox>
-              </fieldset>
-            )
-          }
-        </Loaded>
+        <>
+          {ineffective.map(({ operation, problem }) => (
+            <p key={operation} className="caution">
+              The entry for {spaced(operation)} has no effect on {user}, because {problem}.
+            </p>
+          ))}
+          <RightsEffects preview={preview} />
+          {(hasLosses || form.keepsAccess) && (
+            <Checkbox {...bind('keepsAccess')}>Keep this access, unless the entry denies it</Checkbox>
+          )}
+          {keptCount > 0 && (
+            <p className="muted">That creates {plural(keptCount, 'further entry', 'further entries')}.</p>
+          )}
+        </>
       ) : (
         <p className="muted">Name a principal and a resource, and choose at least one operation.</p>
       )}

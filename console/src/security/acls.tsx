@@ -1,7 +1,7 @@
 // The list of ACL entries.
 
 import type { ReactNode } from 'react';
-import { send } from '../core/api';
+import { askDeletion, send } from '../core/api';
 import { plural } from '../core/format';
 import { useApi } from '../core/loader';
 import { setQuery, useQuery } from '../core/router';
@@ -13,12 +13,15 @@ import { Loaded } from '../parts/loaded';
 import { Table, Truncation } from '../parts/table';
 import { muted, pill, visibleName } from '../parts/values';
 import { CreateAcls, resourceTypes, spaced } from './acl_form';
-import { SecurityHead, typedUserName, useStandings, userName } from './security_parts';
+import { RightsEffects, type RightsPreview, usePreview } from './preview';
+import { SecurityHead, typedUserName, userName } from './security_parts';
 
 type Acl = Record<
   'resource_type' | 'resource_name' | 'pattern_type' | 'principal' | 'host' | 'operation' | 'permission',
   string
 >;
+
+type ListedAcl = Acl & { problem: string | null; is_legacy: boolean };
 
 function summaryOf(acl: Acl): string {
   const kind = `${spaced(acl.resource_type)}${acl.pattern_type === 'prefixed' ? ' prefix' : ''}`;
@@ -26,42 +29,39 @@ function summaryOf(acl: Acl): string {
   return `${acl.permission} ${acl.principal} ${spaced(acl.operation)} on ${resource}${acl.host === '*' ? '' : ` from ${acl.host}`}`;
 }
 
-function DeleteAcl({ acl }: { acl: Acl }): ReactNode {
+function DeleteAcl({ listed }: { listed: ListedAcl }): ReactNode {
+  const { problem: _problem, is_legacy: _isLegacy, ...acl } = listed;
+  const preview = usePreview(acl, (signal) => askDeletion<RightsPreview>('/acls', { ...acl, preview: true }, signal));
   async function remove() {
+    await preview.confirm();
     const { acls } = await send<{ acls: Acl[] }>('DELETE', '/acls', acl);
     return acls.length ? 'Deleted the ACL entry.' : 'The ACL entry no longer exists.';
   }
   return (
-    <Dialog title="Delete this ACL entry?" button="Delete" isDangerous onSubmit={remove}>
-      <p>
-        The entry “{summaryOf(acl)}” stops applying at once. If it is the resource’s last one, permissions and the topic
-        policy decide again.
-      </p>
+    <Dialog title="Delete this ACL entry?" button="Delete" isDangerous isReady={preview.isShown} onSubmit={remove}>
+      <p>The entry “{summaryOf(acl)}” stops applying at once.</p>
+      <RightsEffects preview={preview} />
     </Dialog>
   );
 }
 
-function AclTable({ acls }: { acls: Acl[] }): ReactNode {
-  const standingOf = useStandings();
-  function principalOf(acl: Acl): ReactNode {
-    const standing = standingOf(userName(acl.principal));
-    return (
-      <>
-        {visibleName(userName(acl.principal))}{' '}
-        {standing && pill(standing === 'admin' ? 'admin: no effect' : 'no such user', 'warn')}
-      </>
-    );
-  }
+function AclTable({ acls }: { acls: ListedAcl[] }): ReactNode {
   const resourceOf = (acl: Acl) => (
     <>
       {muted(spaced(acl.resource_type))} {acl.resource_type !== 'cluster' && visibleName(acl.resource_name)}{' '}
       {acl.pattern_type === 'prefixed' && pill('prefix')}
     </>
   );
-  const operationOf = (acl: Acl) => (
+  const operationOf = (acl: ListedAcl) => (
     <>
-      {pill(acl.permission, acl.permission === 'allow' ? 'good' : 'bad')} {spaced(acl.operation)}
-      {acl.host !== '*' && ` from ${acl.host}`}
+      {pill(acl.permission, acl.problem ? undefined : acl.permission === 'allow' ? 'good' : 'bad')}{' '}
+      {spaced(acl.operation)}
+      {acl.host !== '*' && ` from ${acl.host}`} {acl.is_legacy && acl.permission === 'allow' && pill('legacy')}
+      {acl.problem && (
+        <div>
+          {pill('no effect', 'warn')} {muted(acl.problem)}
+        </div>
+      )}
     </>
   );
   return (
@@ -70,14 +70,14 @@ function AclTable({ acls }: { acls: Acl[] }): ReactNode {
       rows={acls}
       keyOf={(acl) => JSON.stringify(acl)}
       columns={[
-        { title: 'Principal', kind: 'name', cell: principalOf },
+        { title: 'Principal', kind: 'name', cell: (acl) => visibleName(userName(acl.principal)) },
         { title: 'Resource', kind: 'name', cell: resourceOf },
         { title: 'Operation', cell: operationOf },
         useSession().may('alter_cluster') && {
           title: 'Actions',
           kind: 'row-actions',
           cell: (acl) => (
-            <Opener kind="link" label={`Delete ${summaryOf(acl)}`} dialog={<DeleteAcl acl={acl} />}>
+            <Opener kind="link" label={`Delete ${summaryOf(acl)}`} dialog={<DeleteAcl listed={acl} />}>
               Delete
             </Opener>
           ),
@@ -101,7 +101,7 @@ export function AclsPage(): ReactNode {
     match: true,
     limit: 500,
   };
-  const load = useApi<{ acls: Acl[]; total: number }>('/acls', query, 10);
+  const load = useApi<{ acls: ListedAcl[]; total: number }>('/acls', query, 10);
   const isFiltered = Object.values(filter).some(Boolean);
   const rule = 'Without an entry, a user’s permissions and the topic’s policy decide.';
   return (

@@ -14,7 +14,7 @@ import { Empty, Notice, present } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { Table, Truncation } from '../parts/table';
 import { muted, visibleName } from '../parts/values';
-import { SecurityHead, typedUserName, unknownUserNote, useStandings } from './security_parts';
+import { SecurityHead, type UserList, typedUserName } from './security_parts';
 
 const byteRates = { producer_byte_rate: 'Produce', consumer_byte_rate: 'Fetch' };
 // These apply only to users.
@@ -63,6 +63,18 @@ async function findQuota({ principal, client_id: clientId }: Entity): Promise<Qu
   }
 }
 
+// Whether no user has a name, as far as that can be known.
+function useIsUnknown(name: string): boolean {
+  const session = useSession();
+  const list = useApi<UserList>(
+    session.may('administer') && session.login_required && '/users',
+    { limit: 1000 },
+    30,
+  ).data;
+  if (!list || list.total > list.users.length || ['', '*', 'ANONYMOUS'].includes(name)) return false;
+  return !list.users.some((each) => each.principal === name);
+}
+
 // Without `seen`, the quota is new.
 function EditQuota({ seen }: { seen?: Quota }): ReactNode {
   const [names, bindName] = useForm({ user: '', clientId: '' });
@@ -70,10 +82,11 @@ function EditQuota({ seen }: { seen?: Quota }): ReactNode {
   const entity: Entity = seen
     ? { principal: seen.principal, client_id: seen.client_id }
     : { principal: typedUserName(names.user) || null, client_id: names.clientId.trim() || null };
-  const isUnknown = useStandings()(entity.principal ?? '') === 'unknown';
+  const isUnknown = useIsUnknown(entity.principal ?? '');
   async function read() {
     const now = await findQuota(entity);
     if (seen && !now) throw new Error('The quota was deleted in the meantime. Nothing was saved.');
+    if (!seen && now) throw new Error(`Nothing was saved, because ${nameOf(entity)} has a quota. Edit it in the list.`);
     return textsOf(now);
   }
   const editsOf = useEdits(textsOf(seen), read, (key) => titles[key]);
@@ -101,7 +114,11 @@ function EditQuota({ seen }: { seen?: Quota }): ReactNode {
           <TextField label="Client ID" hint="Optional; * is the default for all" {...bindName('clientId')} />
         </div>
       )}
-      {isUnknown && <p className="caution">{unknownUserNote(entity.principal!)}</p>}
+      {isUnknown && (
+        <p className="caution">
+          There is no user {entity.principal}. Check the spelling, unless it is the name in a certificate or a token.
+        </p>
+      )}
       <fieldset>
         <legend className="muted">Rates per second on each broker</legend>
         <div className="row">

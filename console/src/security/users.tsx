@@ -1,21 +1,22 @@
 // The list of users, and the dialogs that create, edit and delete them.
 
 import { type ReactNode, useState } from 'react';
-import { get, hasCode, part, queryString, send } from '../core/api';
+import { type Query, get, hasCode, part, queryString, send } from '../core/api';
 import { plural } from '../core/format';
 import { useApi } from '../core/loader';
 import { useQuery } from '../core/router';
 import { useSession } from '../core/session';
 import { Dialog, Opener } from '../parts/dialog';
 import { nothingChanged } from '../parts/edits';
-import { type Bound, CheckList, SearchBox, TextField, useForm } from '../parts/fields';
+import { type Bound, CheckList, Radio, SearchBox, TextField, useForm } from '../parts/fields';
 import { Empty } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { CopyButton } from '../parts/messages';
 import { Table, Truncation } from '../parts/table';
 import { ago, muted, pill, visibleName } from '../parts/values';
+import { RightsEffects, type RightsPreview, usePreview } from './preview';
 import { credential, randomPassword } from './scram';
-import { SecurityHead, type User, type UserList, hasPermission } from './security_parts';
+import { SecurityHead, type User, type UserKind, type UserList, hasPermission } from './security_parts';
 
 const permissionNames = ['admin', 'topic.read', 'topic.write', 'group', 'transaction'];
 const userPath = (name: string) => `/users/${part(name)}`;
@@ -44,33 +45,50 @@ function Password({ isNew, ...bound }: Bound<string> & { isNew: boolean }): Reac
   );
 }
 
-function Permissions(bound: Bound<string[]>): ReactNode {
+function Rights({ permissions, kind }: { permissions: Bound<string[]>; kind: Bound<UserKind> }): ReactNode {
   return (
     <>
-      <CheckList legend="Permissions" choices={permissionNames} {...bound} />
-      <p className="muted">
-        A user without permissions may do only what ACLs allow. With any permission, it is limited to what its
-        permissions cover, and reaches every such object that has no ACL entries.
-      </p>
+      <CheckList legend="Permissions" choices={permissionNames} {...permissions} />
+      <p className="muted">A permission covers every such object that ACL entries have not closed.</p>
+      <fieldset>
+        <legend>ACL entries count</legend>
+        <Radio group="kind" choice="acl" {...kind}>
+          Always (ACL user)
+        </Radio>
+        <Radio group="kind" choice="permissions" {...kind}>
+          Only within the permissions
+        </Radio>
+      </fieldset>
     </>
   );
 }
 
+const useChangePreview = (name: string, change: Query | false) =>
+  usePreview(change && { name, change }, (signal) =>
+    get<RightsPreview>(`${userPath(name)}/effects/change`, change || {}, signal),
+  );
+
+// Until the kind is chosen, it follows the permissions, as in the API.
 function CreateUser(): ReactNode {
   const [form, bind] = useForm({ name: '', password: randomPassword(), permissions: [] as string[] });
+  const [chosenKind, setKind] = useState<UserKind>();
+  const name = form.name.trim();
+  const rights = {
+    permissions: form.permissions.join(','),
+    kind: chosenKind ?? (form.permissions.length ? 'permissions' : 'acl'),
+  };
+  const preview = useChangePreview(name, name !== '' && rights);
   async function create() {
-    const name = form.name.trim();
-    await send('PUT', userPath(name), {
-      permissions: form.permissions.join(','),
-      ...(await credentialsOf(form.password)),
-    });
+    await preview.confirm();
+    await send('PUT', userPath(name), { ...rights, ...(await credentialsOf(form.password)) });
     return `Created user ${name}.`;
   }
   return (
-    <Dialog title="Create a user" button="Create" isReady={form.name.trim() !== ''} onSubmit={create}>
+    <Dialog title="Create a user" button="Create" isReady={preview.isShown} onSubmit={create}>
       <TextField label="Name" required placeholder="billing" {...bind('name')} />
       <Password isNew {...bind('password')} />
-      <Permissions {...bind('permissions')} />
+      <Rights permissions={bind('permissions')} kind={{ value: rights.kind, onChange: setKind }} />
+      {name !== '' && <RightsEffects preview={preview} />}
     </Dialog>
   );
 }
@@ -80,17 +98,20 @@ function CreateUser(): ReactNode {
 function EditUser({ user }: { user: User }): ReactNode {
   const name = user.principal;
   const seen = permissionNames.filter((each) => hasPermission(user, each));
-  const [{ password, permissions }, bind] = useForm({ password: '', permissions: seen });
+  const [{ password, permissions, kind }, bind] = useForm({ password: '', permissions: seen, kind: user.kind });
   const grant = permissions.filter((each) => !seen.includes(each));
   const revoke = seen.filter((each) => !permissions.includes(each));
   const isOwn = useSession().principal === name;
   const [revision, setRevision] = useState(user.revision);
+  const change = { grant: grant.join(','), revoke: revoke.join(','), ...(kind !== user.kind && { kind }) };
+  const changesRights = Object.values(change).some(Boolean);
+  const preview = useChangePreview(name, changesRights && change);
   async function save() {
-    if (!password && !grant.length && !revoke.length) return nothingChanged;
+    if (!password && !changesRights) return nothingChanged;
+    if (changesRights) await preview.confirm();
     try {
       await send('PATCH', userPath(name), {
-        grant: grant.join(','),
-        revoke: revoke.join(','),
+        ...change,
         ...(password && { ...(await credentialsOf(password)), expected_revision: revision }),
       });
     } catch (failure) {
@@ -105,13 +126,14 @@ function EditUser({ user }: { user: User }): ReactNode {
     return `Saved user ${name}.`;
   }
   return (
-    <Dialog title={`Edit ${name}`} button="Save" onSubmit={save}>
+    <Dialog title={`Edit ${name}`} button="Save" isReady={!changesRights || preview.isShown} onSubmit={save}>
       <Password isNew={false} {...bind('password')} />
       <p className="muted">
         A new password ends the user’s console logins and delegation tokens. Connections of clients that have already
         logged in, such as Kafka’s, stay open. To end those too, delete the user and create it again.
       </p>
-      <Permissions {...bind('permissions')} />
+      <Rights permissions={bind('permissions')} kind={bind('kind')} />
+      {changesRights && <RightsEffects preview={preview} />}
       {isOwn && revoke.includes('admin') && (
         <p className="complaint">This is your own user. You will lose access to this page.</p>
       )}
@@ -120,24 +142,34 @@ function EditUser({ user }: { user: User }): ReactNode {
 }
 
 function DeleteUser({ name }: { name: string }): ReactNode {
+  const preview = usePreview({ name }, (signal) => get<RightsPreview>(`${userPath(name)}/effects/delete`, {}, signal));
   async function remove() {
+    await preview.confirm();
     await send('DELETE', userPath(name));
     return `Deleted user ${name}.`;
   }
   return (
-    <Dialog title={`Delete ${name}?`} button="Delete" isDangerous onSubmit={remove}>
+    <Dialog title={`Delete ${name}?`} button="Delete" isDangerous isReady={preview.isShown} onSubmit={remove}>
       <p>
         {useSession().principal === name && 'This is your own user. '}
         Its open connections are rejected at their next request. Its ACLs and quotas remain.
       </p>
+      <RightsEffects preview={preview} />
     </Dialog>
   );
 }
 
-const permissionsOf = ({ permissions }: User) =>
-  permissions.length
-    ? permissions.map((each) => <span key={each}>{pill(each === '*' ? 'all' : each)} </span>)
-    : muted('ACLs only');
+function permissionsOf({ permissions, kind }: User): ReactNode {
+  if (!permissions.length) return muted(kind === 'acl' ? 'ACLs only' : 'no access');
+  return (
+    <>
+      {permissions.map((each) => (
+        <span key={each}>{pill(each === '*' ? 'all' : each)} </span>
+      ))}
+      {kind === 'acl' && muted('and ACLs')}
+    </>
+  );
+}
 
 const aclLink = ({ principal }: User) => (
   <a href={`/console/security/acls${queryString({ principal })}`} aria-label={`ACLs of ${principal}`}>

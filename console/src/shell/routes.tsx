@@ -69,9 +69,11 @@ function deadEnd(title: string, text: string): { page: ReactNode } {
   };
 }
 
-// The console's own address shows the first page that the user may see.
+// The console's own address shows the first page that the user may see. An administrator who cannot see the overview gets
+// Security, which says why.
 export function findPage(address: string, may: May): { section?: Section; page: ReactNode } {
-  const path = address.replace(/^\/console\/?|\/$/g, '') || allowedSections(may)[0]?.path;
+  const home = may('administer') && !may('show_overview') ? 'security' : allowedSections(may)[0]?.path;
+  const path = address.replace(/^\/console\/?|\/$/g, '') || home;
   if (path === undefined)
     return deadEnd('No access yet', 'Your user needs an ACL entry or a permission. Ask an administrator.');
   for (const [pattern, section, page] of routes) {

@@ -19,11 +19,13 @@
 --
 -- Arguments: principal    at most 249 bytes, without control characters; not '*', and not starting with 'role:', which
 --              denotes a database role;
---            permissions  any of admin, topic.read, topic.write, group, transaction and *; a user with none is
---              restricted to what ACLs allow; NULL keeps an existing user's permissions and gives a new user none;
+--            permissions  any of admin, topic.read, topic.write, group, transaction and *; NULL keeps an existing
+--              user's permissions and gives a new user none;
 --            scram_sha256, scram_sha512  the password's SCRAM credentials in the format of RFC 5803,
 --              SCRAM-SHA-256$ITERATIONS:SALT$STOREDKEY:SERVERKEY; one may be NULL; both NULL keeps the password;
---            replace      whether an existing user may be replaced.
+--            replace      whether an existing user may be replaced;
+--            kind         acl, for which allow entries need no permission, or permissions; NULL keeps an existing user's
+--              kind, and chooses acl for a new user without permissions.
 -- Returns:   true if the user was created.
 -- Example:   SELECT pgcursus.set_user('billing', '{topic.read,group}', NULL, NULL, true);
 -- Errors:    invalid_parameter_value; check_violation for a malformed credential; unique_violation if the user exists and
@@ -32,13 +34,14 @@
 --
 -- For administrators. `pgcursus user add` computes the credentials, so the password never reaches the server.
 CREATE OR REPLACE FUNCTION pgcursus.set_user(
-  principal text, permissions text[], scram_sha256 text, scram_sha512 text, replace boolean DEFAULT false)
+  principal text, permissions text[], scram_sha256 text, scram_sha512 text, replace boolean DEFAULT false,
+  kind text DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.set_user_as(
-    pgcursus_internal.caller_ticket(), principal, permissions, scram_sha256, scram_sha512, replace);
+    pgcursus_internal.caller_ticket(), principal, permissions, scram_sha256, scram_sha512, replace, kind);
 END
 $$;
 
@@ -51,13 +54,13 @@ $$;
 --
 -- For administrators.
 CREATE OR REPLACE FUNCTION pgcursus.list_users()
-RETURNS TABLE (principal text, permissions text[], changed_at timestamptz)
+RETURNS TABLE (principal text, permissions text[], changed_at timestamptz, kind text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-  SELECT u.principal, u.permissions, u.changed_at FROM users u ORDER BY u.principal
+  SELECT u.principal, u.permissions, u.changed_at, u.kind FROM users u ORDER BY u.principal
 $$;
 
 -- drop_user: removes a user, with its delegation tokens and console sessions.
@@ -124,8 +127,6 @@ $$;
 --
 -- Example:   SELECT * FROM pgcursus.list_acl_entries();
 -- Tables:    acl_entries (read).
---
--- Brokers cache the result and reload it on an `acls` notification.
 CREATE OR REPLACE FUNCTION pgcursus.list_acl_entries()
 RETURNS TABLE (
   resource_type text, resource_name text, pattern_type text, principal text, host text, operation text,

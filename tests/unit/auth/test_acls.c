@@ -1,32 +1,18 @@
 /* ACL entries that name a host or a prefix. */
 #include "auth/acls.h"
 
-#include <string.h>
-
-#include "auth/table_cache.h"
 #include "unit.h"
-
-static void ignore_change(void *owner) {
-  (void)owner;
-}
 
 /* Loads entries for reading, each given as topic, host and permission. */
 static struct acls *load(const char *pattern, const char *const entries[][3], int count) {
-  struct acls *acls = acls_open(&(struct acls_options){.on_change = ignore_change});
-  PGresAttDesc columns[8];
-  for (int i = 0; i < 8; i++) columns[i] = (PGresAttDesc){.name = (char *)"column", .format = 1};
-  PGresult *rows = PQmakeEmptyPGresult(NULL, PGRES_TUPLES_OK);
-  assert_true(PQsetResultAttrs(rows, 8, columns));
+  struct acls *acls = acls_create(false);
   for (int row = 0; row < count; row++) {
-    const char *const values[] = {"topic",         entries[row][0], pattern,         "User:ann",
-                                  entries[row][1], "read",          entries[row][2], "\1"};
-    for (int i = 0; i < 8; i++) {
-      assert_true(PQsetvalue(rows, row, i, (char *)values[i], (int)strlen(values[i])));
-    }
+    const char *const values[] = {"topic",         entries[row][0], pattern,        "User:ann",
+                                  entries[row][1], "read",          entries[row][2]};
+    struct acl_entry entry;
+    for (int i = 0; i < ACL_PARTS; i++) entry.parts[i] = slice_text(values[i]);
+    acls_add(acls, &entry, false);
   }
-  struct table_cache *cache = (struct table_cache *)acls;
-  cache->on_read(cache, rows);
-  PQclear(rows);
   return acls;
 }
 
@@ -43,7 +29,7 @@ static void without_an_address_a_host_never_allows_and_always_denies(void **stat
                                     {"open", "*", "allow"}};
   struct acls *acls = load("literal", entries, 4);
   assert_int_equal(read_from(acls, "local", "10.0.0.1"), ACL_ALLOWS);
-  assert_int_equal(read_from(acls, "local", ""), ACL_DENIES);
+  assert_int_equal(read_from(acls, "local", ""), ACL_NO_ENTRY);
   assert_int_equal(read_from(acls, "banned", "10.0.0.2"), ACL_ALLOWS);
   assert_int_equal(read_from(acls, "banned", ""), ACL_DENIES);
   assert_int_equal(read_from(acls, "open", ""), ACL_ALLOWS);
@@ -59,8 +45,7 @@ static void every_prefix_of_a_name_applies(void **state) {
   assert_int_equal(read_from(acls, "team.secre", ""), ACL_ALLOWS);
   assert_int_equal(read_from(acls, "team.secrets", ""), ACL_DENIES);
   assert_int_equal(read_from(acls, "team", ""), ACL_NO_ENTRY);
-  assert_true(acls_name_resource(acls, ACL_TOPIC, slice_text("tear.drop")));
-  assert_false(acls_name_resource(acls, ACL_GROUP, slice_text("tear.drop")));
+  assert_int_equal(read_from(acls, "tear.drop", ""), ACL_DENIES);
   acls_close(acls);
 }
 

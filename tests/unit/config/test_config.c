@@ -507,7 +507,7 @@ static void users_are_read_inline_or_from_a_separate_file(void **state) {
   assert_string_equal(alice->password, "s3cret");
   assert_int_equal(alice->permissions, CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_GROUP);
   assert_string_equal(config->sasl_users.items[1].password, " x ");
-  assert_int_equal(config->sasl_users.items[1].permissions, CONFIG_PERMISSION_ALL);
+  assert_int_equal(config->sasl_users.items[1].rights.permissions, CONFIG_PERMISSION_ALL);
   config_free(config);
   const char *path = file("a.yaml",
                           "enable_sasl: true\n"

@@ -21,29 +21,30 @@
 --   * create_delegation_token() share-locks the user's row and compares credential_fingerprint() with that of the
 --     login. A concurrent password change therefore either prevents the token or deletes it.
 --   * While authentication is required, no change removes the last administrator (keep_an_administrator()).
+--   * A user's kind changes only if the caller names it (user_after_change()).
 --   * A user name cannot be mistaken for a database role, a token or the wildcard (check_user_name()).
 --   * A broker can set cluster_settings.requires_authentication, but only waive_authentication_as() clears it.
 
 -- login_users: lists the users and the unexpired delegation tokens with their credentials, for authentication by brokers.
 --
 -- Returns:   permissions is comma-separated; one credential may be NULL; owner and expires_ms are set for a token,
---            and user_id for a user.
+--            and user_id and kind for a user.
 -- Tables:    users, delegation_tokens (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.login_users()
 RETURNS TABLE (
   principal text, permissions text, scram_sha256 text, scram_sha512 text, fingerprint bytea, owner text, expires_ms bigint,
-  user_id uuid)
+  user_id uuid, kind text)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
   SELECT u.principal, array_to_string(u.permissions, ','), u.scram_sha256::text, u.scram_sha512::text,
-         credential_fingerprint(u.user_id, u.scram_sha256, u.scram_sha512), NULL, NULL, u.user_id
+         credential_fingerprint(u.user_id, u.scram_sha256, u.scram_sha512), NULL, NULL, u.user_id, u.kind
     FROM users u
   UNION ALL
   SELECT d.token_id, '', d.scram_sha256, d.scram_sha512, credential_fingerprint(NULL, d.scram_sha256, d.scram_sha512),
-         d.owner, unix_ms(d.expires_at), NULL
+         d.owner, unix_ms(d.expires_at), NULL, NULL
     FROM delegation_tokens d
    WHERE d.expires_at > now()
 $$;
@@ -106,38 +107,32 @@ BEGIN
 END
 $$;
 
--- permission_names: the permissions that a user can have, and for which * stands.
-CREATE OR REPLACE FUNCTION pgcursus_internal.permission_names()
-RETURNS text[]
-LANGUAGE sql IMMUTABLE
-RETURN '{admin,topic.read,topic.write,group,transaction}'::text[];
-
 -- set_user_as: implements set_user() for the role that _ticket proves; see authorize_administrator().
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_user_as(
-  _ticket text, principal text, permissions text[], scram_sha256 text, scram_sha512 text, replace boolean)
+  _ticket text, principal text, permissions text[], scram_sha256 text, scram_sha512 text, replace boolean, kind text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
+#print_strict_params off
 DECLARE
   _granted      pg_catalog.text[] := ARRAY(SELECT DISTINCT lower(p COLLATE "C") FROM unnest(set_user_as.permissions) p ORDER BY 1);
+  _before       pgcursus_internal.users;
+  _after        pg_catalog.record;
   _has_password boolean := num_nonnulls(set_user_as.scram_sha256, set_user_as.scram_sha512) > 0;
   _is_new       boolean;
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.set_user');
   PERFORM check_user_name(set_user_as.principal);
-  IF NOT _granted <@ (permission_names() || '*'::text) THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid permissions %s', permissions),
-      HINT = 'The permissions are admin, topic.read, topic.write, group, transaction and *.';
-  END IF;
   IF set_user_as.replace AND set_user_as.permissions IS NOT NULL AND NOT _granted && '{admin,*}' THEN
     PERFORM keep_an_administrator(set_user_as.principal);
   END IF;
 
-  PERFORM FROM users u WHERE u.principal = set_user_as.principal FOR UPDATE;
+  SELECT u.* INTO _before FROM users u WHERE u.principal = set_user_as.principal FOR UPDATE;
   _is_new := NOT FOUND;
+  SELECT a.* INTO _after FROM user_after_change(principal, kind, array_to_string(permissions, ',', 'NULL')) a;
   IF _is_new AND NOT _has_password THEN
     RAISE EXCEPTION USING ERRCODE = 'no_data_found', MESSAGE =
       format('user "%s" does not exist, so a password is required', set_user_as.principal);
@@ -150,15 +145,15 @@ BEGIN
   END IF;
 
   IF _is_new THEN
-    INSERT INTO users (principal, permissions, scram_sha256, scram_sha512)
-    VALUES (set_user_as.principal, _granted, set_user_as.scram_sha256, set_user_as.scram_sha512)
+    INSERT INTO users (principal, kind, permissions, scram_sha256, scram_sha512)
+    VALUES (set_user_as.principal, _after.kind, _after.permissions, set_user_as.scram_sha256, set_user_as.scram_sha512)
         ON CONFLICT DO NOTHING;
     IF NOT FOUND THEN  -- another transaction has just created the user
-      RETURN set_user_as(_ticket, principal, permissions, scram_sha256, scram_sha512, replace);
+      RETURN set_user_as(_ticket, principal, permissions, scram_sha256, scram_sha512, replace, kind);
     END IF;
   ELSE
     UPDATE users u
-       SET permissions = CASE WHEN set_user_as.permissions IS NULL THEN u.permissions ELSE _granted END, changed_at = now(),
+       SET kind = _after.kind, permissions = _after.permissions, changed_at = now(),
            scram_sha256 = CASE WHEN _has_password THEN set_user_as.scram_sha256 ELSE u.scram_sha256 END,
            scram_sha512 = CASE WHEN _has_password THEN set_user_as.scram_sha512 ELSE u.scram_sha512 END
      WHERE u.principal = set_user_as.principal;
@@ -169,12 +164,52 @@ BEGIN
     PERFORM notify_brokers('control', 'users');
   END IF;
   PERFORM audit(CASE WHEN _is_new THEN 'create_user' ELSE 'alter_user' END, 'user', set_user_as.principal,
-                (SELECT jsonb_build_object('permissions', u.permissions, 'sets_password', _has_password)
-                   FROM users u WHERE u.principal = set_user_as.principal));
+                jsonb_strip_nulls(jsonb_build_object(
+                  'permissions', _after.permissions, 'sets_password', _has_password,
+                  'kind', nullif(_after.kind, _before.kind),
+                  'granted', nullif(ARRAY(SELECT unnest(_after.permissions) EXCEPT SELECT unnest(_before.permissions) ORDER BY 1), '{}'),
+                  'revoked', nullif(ARRAY(SELECT unnest(_before.permissions) EXCEPT SELECT unnest(_after.permissions) ORDER BY 1), '{}'))));
   RETURN _is_new;
 EXCEPTION WHEN check_violation THEN
   RAISE EXCEPTION USING ERRCODE = 'check_violation', MESSAGE = format('invalid credential for user "%s"', set_user_as.principal),
     HINT = 'Use the format of RFC 5803, with 4096 to 2000000 iterations.';
+END
+$$;
+
+-- user_after_change: returns the kind and the permissions that a user will have. The change and its preview both use it.
+--
+-- Arguments: _kind, _permissions  NULL keeps the current value; _granted, _revoked  applied afterwards, or NULL.
+--            The three lists are comma-separated.
+-- Errors:    invalid_parameter_value.
+-- Tables:    users (read).
+--
+-- Only a new user's kind follows from its permissions.
+CREATE OR REPLACE FUNCTION pgcursus_internal.user_after_change(
+  _principal text, _kind text, _permissions text, _granted text DEFAULT NULL, _revoked text DEFAULT NULL,
+  OUT kind text, OUT permissions text[])
+LANGUAGE plpgsql STABLE
+AS $$
+#print_strict_params off
+DECLARE
+  _added   CONSTANT text[] := string_to_array(lower(replace(coalesce(_granted, ''), ' ', '') COLLATE "C"), ',');
+  _removed CONSTANT text[] := string_to_array(lower(replace(coalesce(_revoked, ''), ' ', '') COLLATE "C"), ',');
+  _user    users;
+  _held    text[];
+BEGIN
+  SELECT u.* INTO _user FROM users u WHERE u.principal = _principal;
+  _held := coalesce(string_to_array(lower(replace(_permissions, ' ', '') COLLATE "C"), ','), _user.permissions, '{}');
+  IF NOT (_held || _added) <@ (permission_names() || '*'::text) OR NOT _removed <@ permission_names() THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+      MESSAGE = format('invalid permissions {%s}', concat_ws(',', _permissions, nullif(_granted, ''), nullif(_revoked, ''))),
+      HINT = 'The permissions are admin, topic.read, topic.write, group, transaction and *.';
+  ELSIF _kind NOT IN ('acl', 'permissions') THEN
+    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid user kind "%s"', _kind),
+      HINT = 'The kinds are acl and permissions.';
+  ELSIF '*' = ANY (_held) AND _removed <> '{}' THEN
+    _held := permission_names();
+  END IF;
+  permissions := ARRAY((SELECT unnest(_held) COLLATE "C" EXCEPT SELECT unnest(_removed)) UNION SELECT unnest(_added) ORDER BY 1);
+  kind := coalesce(_kind, _user.kind, CASE WHEN permissions = '{}' THEN 'acl' ELSE 'permissions' END);
 END
 $$;
 
@@ -206,7 +241,7 @@ $$;
 -- Errors:    invalid_parameter_value for an invalid name; check_violation for an invalid credential.
 -- Tables:    users (written), and as credentials_changed().
 --
--- A new user has no permissions, so only ACLs give it access. The other mechanism keeps its password.
+-- A new user is an ACL user without permissions. The other mechanism keeps its password.
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_credential(_principal text, _credential text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -219,14 +254,14 @@ DECLARE
   _is_new    boolean := NOT EXISTS (SELECT FROM users u WHERE u.principal = _principal);
 BEGIN
   PERFORM check_user_name(_principal);
-  INSERT INTO users AS u (principal, permissions, scram_sha256, scram_sha512)
-  VALUES (_principal, '{}', CASE WHEN NOT _is_sha512 THEN _credential END, CASE WHEN _is_sha512 THEN _credential END)
+  INSERT INTO users AS u (principal, kind, permissions, scram_sha256, scram_sha512)
+  VALUES (_principal, 'acl', '{}', CASE WHEN NOT _is_sha512 THEN _credential END, CASE WHEN _is_sha512 THEN _credential END)
   ON CONFLICT (principal) DO UPDATE
      SET scram_sha256 = coalesce(excluded.scram_sha256, u.scram_sha256),
          scram_sha512 = coalesce(excluded.scram_sha512, u.scram_sha512), changed_at = now();
   PERFORM credentials_changed(_principal);
   IF _is_new THEN
-    PERFORM audit('create_user', 'user', _principal, '{"permissions": [], "sets_password": true}');
+    PERFORM audit('create_user', 'user', _principal, '{"permissions": [], "kind": "acl", "sets_password": true}');
   END IF;
   PERFORM audit('set_credential', 'user', _principal, jsonb_build_object('mechanism', split_part(_credential, '$', 1)));
 END
@@ -411,6 +446,12 @@ BEGIN
   END IF;
 END
 $$;
+
+-- permission_names (private): the permissions that a user can have, and for which * stands.
+CREATE OR REPLACE FUNCTION pgcursus_internal.permission_names()
+RETURNS text[]
+LANGUAGE sql IMMUTABLE
+RETURN '{admin,topic.read,topic.write,group,transaction}'::text[];
 
 -- credential_fingerprint (private): returns 32 bytes that change whenever the user's ID or one of the two credentials does.
 --

@@ -180,7 +180,7 @@ $$;
 --
 -- Arguments: _principal, _address, _protocol  as in the view audit_log; a NULL protocol: the broker's own work;
 --            _user  the user whose limits apply, which for a delegation token is its owner; NULL: unauthenticated;
---            _permissions  that user's, comma-separated.
+--            _permissions  that user's, comma-separated, and acl for an ACL user that has any.
 CREATE OR REPLACE FUNCTION pgcursus_internal.set_client(
   _principal text, _user text, _address text, _protocol text, _permissions text DEFAULT '')
 RETURNS void

@@ -341,6 +341,9 @@ BEGIN
   _quota := jsonb_populate_record(_quota, _rates);
   DELETE FROM client_quotas q WHERE q.principal = _quota.principal AND q.client_id = _quota.client_id;
   IF jsonb_strip_nulls(to_jsonb(_quota)) - '{principal,client_id}'::text[] <> '{}' THEN
+    IF _principal LIKE 'role:%' THEN
+      RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'quotas do not apply to database roles';
+    END IF;
     INSERT INTO client_quotas VALUES (_quota.*)
         ON CONFLICT DO NOTHING;  -- only a stale snapshot can conflict, and it gets serialization_failure
   END IF;

@@ -2,7 +2,7 @@
 --
 -- Problem
 --   Brokers authorize their clients themselves. But a queue's limits depend on whether the client that subscribes it may also
---   write, whichever request does that. The preview of an ACL entry must name users who are not connected at all.
+--   write, whichever request does that. The warning of add_acl_entry() must name users who are not connected at all.
 --
 -- Design
 --   user_is_allowed() repeats the decision of broker/auth/authorizer.c for reading and writing. client_may_write() applies it
@@ -13,7 +13,7 @@
 
 -- user_is_allowed: tests whether a broker would let a user read or write a topic, use a group, or use a transactional ID.
 --
--- Arguments: _user  NULL: a client without a login; _permissions  as in the table users; _address  NULL: unknown;
+-- Arguments: _user  NULL: a client without a login; _permissions  as in set_client(); _address  NULL: unknown;
 --            _type, _name, _operation  as in acl_entries; the operation is read or write.
 -- Tables:    acl_entries, cluster_settings, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.user_is_allowed(
@@ -24,8 +24,14 @@ AS $$
 DECLARE
   _needed        CONSTANT text := CASE _type WHEN 'topic' THEN 'topic.' || _operation WHEN 'group' THEN 'group' ELSE 'transaction' END;
   _entries       CONSTANT acl_entries[] := ARRAY(SELECT e FROM matching_acl_entries(_type, _name) e);
-  _has_entries   CONSTANT boolean := cardinality(_entries) > 0;
-  _entries_allow CONSTANT boolean := entries_allow(_entries, _operation, _user => coalesce(_user, 'ANONYMOUS'), _address => _address);
+  _name_in_acls  CONSTANT text := coalesce(_user, 'ANONYMOUS');
+  _is_admin      CONSTANT boolean := _user IS NOT NULL AND _permissions && '{admin,*}';
+  _is_permitted  CONSTANT boolean := _permissions && ARRAY[_needed, '*'];
+  _is_closed     CONSTANT boolean := entries_close(_entries, _user => _name_in_acls);
+  _entries_allow CONSTANT boolean := entries_allow(
+    ARRAY(SELECT e FROM unnest(_entries) e WHERE NOT (_is_admin AND e.is_legacy AND e.permission = 'allow')), _operation,
+    _user => _name_in_acls, _address => _address);
+  _requires_acls CONSTANT boolean := (SELECT s.requires_acls FROM cluster_settings s);
   _policy_allows CONSTANT boolean := NOT EXISTS (
     SELECT FROM topic_definitions t
      WHERE _type = 'topic' AND t.name = _name
@@ -33,13 +39,10 @@ DECLARE
             OR t.auth_policy = 'acl' AND NOT ARRAY['*', _user] && CASE _operation WHEN 'read' THEN t.read_acl ELSE t.write_acl END));
 BEGIN
   IF _user IS NULL THEN
-    RETURN (_entries_allow OR NOT _has_entries) AND _policy_allows;
-  ELSIF _permissions && '{admin,*}' THEN
-    RETURN _permissions && ARRAY[_needed, '*'] AND _policy_allows;
-  ELSIF _permissions = '{}' OR (SELECT s.requires_acls FROM cluster_settings s) THEN
-    RETURN _entries_allow;
+    RETURN (_entries_allow OR NOT _is_closed) AND _policy_allows;
   END IF;
-  RETURN _needed = ANY (_permissions) AND CASE WHEN _has_entries THEN _entries_allow ELSE _policy_allows END;
+  RETURN (_is_permitted AND _policy_allows AND (_is_admin OR NOT (_is_closed OR _requires_acls)))
+      OR (_entries_allow AND (_is_permitted OR _requires_acls OR _permissions = '{}' OR 'acl' = ANY (_permissions)));
 END
 $$;
 

@@ -59,6 +59,25 @@ BEGIN
 END
 $$;
 
+-- show_acl_entries: list_acl_entries() for brokers, which cache the result and reload it on an `acls` notification.
+--
+-- Returns:   is_legacy  as in the table; problem  why no request can match the entry, if _explains.
+-- Tables:    acl_entries (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.show_acl_entries(_explains boolean)
+RETURNS TABLE (
+  resource_type text, resource_name text, pattern_type text, principal text, host text, operation text, permission text,
+  is_legacy boolean, problem text)
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+  SELECT a.*, CASE WHEN _explains THEN unmatchable_reason(a) END
+    FROM acl_entries a
+   ORDER BY a.resource_type COLLATE "C", a.resource_name, a.pattern_type COLLATE "C", a.principal, a.host,
+            a.operation COLLATE "C", a.permission COLLATE "C"
+$$;
+
 -- unmatchable_reason (private): tells why no request can match an ACL entry; NULL if one can.
 CREATE OR REPLACE FUNCTION pgcursus_internal.unmatchable_reason(_entry pgcursus_internal.acl_entries)
 RETURNS text

@@ -7,7 +7,7 @@
 -- Design
 --   Each operation has one function, which returns its effects as rows with a sentence each. An effect with needs_force makes the
 --   operation fail unless the caller insists. The preview of an offset reset is that of reset_offset(), and that of an ACL entry is
---   acl_entry_losses().
+--   in rights_probes.sql.
 --
 -- Invariants
 --   * The functions that return effects change nothing.

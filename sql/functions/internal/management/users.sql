@@ -70,7 +70,7 @@ $$;
 
 -- show_users: returns a page of the users, for the management API.
 --
--- Arguments: _configured  a broker's sasl_users: an object with an array of permissions for each name;
+-- Arguments: _configured  a broker's sasl_users: an object with the kind and the permissions of each name;
 --            _search      case-insensitive substring of the name, or NULL.
 -- Returns:   users  ordered bytewise by principal; a configured user hides a stored one of the same name;
 --            total  their number before paging.
@@ -84,13 +84,13 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
   WITH found AS (
     SELECT *
-      FROM (SELECT u.principal, to_jsonb(u.permissions) AS permissions, 'database' AS source,
+      FROM (SELECT u.principal, to_jsonb(u.permissions) AS permissions, u.kind, 'database' AS source,
                    to_char(u.changed_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS"Z"') AS changed_at,
                    user_revision(u.changed_at) AS revision
               FROM pgcursus_internal.users u
              WHERE NOT _configured ? u.principal
             UNION ALL
-            SELECT c.key, c.value, 'configuration', NULL, NULL FROM jsonb_each(_configured) c) a
+            SELECT c.key, c.value -> 'permissions', c.value ->> 'kind', 'configuration', NULL, NULL FROM jsonb_each(_configured) c) a
      WHERE strpos(lower(a.principal COLLATE "C"), lower(coalesce(_search, '') COLLATE "C")) > 0)
   SELECT (SELECT coalesce(json_agg(p ORDER BY p.principal), '[]')
             FROM (SELECT * FROM found f ORDER BY f.principal LIMIT _limit OFFSET greatest(_skip, 0)) p),
@@ -104,7 +104,7 @@ $$;
 -- Errors:    PC001 user_exists {user}, user_rejected {reason}.
 -- Tables:    as set_user().
 CREATE OR REPLACE FUNCTION pgcursus_internal.save_user(
-  _principal text, _permissions text, _scram_sha256 text, _scram_sha512 text, _replace boolean)
+  _principal text, _permissions text, _scram_sha256 text, _scram_sha512 text, _replace boolean, _kind text)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -114,7 +114,7 @@ AS $$
 DECLARE
   _hint pg_catalog.text;
 BEGIN
-  RETURN set_user(_principal, string_to_array(replace(_permissions, ' ', ''), ','), _scram_sha256, _scram_sha512, _replace);
+  RETURN set_user(_principal, string_to_array(replace(_permissions, ' ', ''), ','), _scram_sha256, _scram_sha512, _replace, _kind);
 EXCEPTION
   WHEN unique_violation THEN
     PERFORM raise_error('user_exists', jsonb_build_object('user', _principal));
@@ -124,8 +124,7 @@ EXCEPTION
     RETURN NULL;
   WHEN invalid_parameter_value OR no_data_found THEN
     GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
-    PERFORM raise_error('user_rejected',
-                        jsonb_build_object('reason', rtrim(left(SQLERRM, 400) || '. ' || _hint, '. ')));
+    PERFORM reject_user_change(SQLERRM, _hint);
     RETURN NULL;
 END
 $$;
@@ -137,7 +136,7 @@ $$;
 -- Errors:    PC001 user_not_found {user}, user_revision_conflict {user}, and as save_user().
 -- Tables:    as save_user().
 CREATE OR REPLACE FUNCTION pgcursus_internal.amend_user(
-  _principal text, _granted text, _revoked text, _scram_sha256 text, _scram_sha512 text, _expected bigint)
+  _principal text, _granted text, _revoked text, _scram_sha256 text, _scram_sha512 text, _expected bigint, _kind text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -146,25 +145,47 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _all     CONSTANT pg_catalog.text[] := permission_names();
-  _removed CONSTANT pg_catalog.text[] := string_to_array(replace(coalesce(_revoked, ''), ' ', ''), ',');
-  _held    pg_catalog.text[];
   _current bigint;
+  _hint    pg_catalog.text;
 BEGIN
-  SELECT u.permissions, user_revision(u.changed_at) INTO _held, _current
-    FROM pgcursus_internal.users u WHERE u.principal = _principal FOR UPDATE;
+  SELECT user_revision(u.changed_at) INTO _current FROM pgcursus_internal.users u WHERE u.principal = _principal FOR UPDATE;
   IF NOT FOUND THEN
     PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
   ELSIF _current <> _expected THEN
     PERFORM raise_error('user_revision_conflict', jsonb_build_object('user', _principal));
-  ELSIF NOT _removed <@ _all THEN
-    PERFORM raise_error('user_rejected', jsonb_build_object(
-      'reason', format('invalid permissions %s: expected %s', left(_revoked, 200), array_to_string(_all, ', '))));
-  ELSIF '*' = ANY (_held) AND _removed <> '{}' THEN
-    _held := _all;
   END IF;
-  _held := ARRAY(SELECT unnest(_held) EXCEPT SELECT unnest(_removed)) || nullif(_granted, '');
-  PERFORM save_user(_principal, array_to_string(_held, ','), _scram_sha256, _scram_sha512, true);
+  PERFORM save_user(_principal, array_to_string(a.permissions, ','), _scram_sha256, _scram_sha512, true, _kind)
+     FROM user_after_change(_principal, _kind, NULL, _granted, _revoked) a;
+EXCEPTION WHEN invalid_parameter_value THEN
+  GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
+  PERFORM reject_user_change(SQLERRM, _hint);
+END
+$$;
+
+-- user_change_snapshot: rights_snapshot() for a change of a user, with errors that a broker can pass on.
+--
+-- Errors:    PC001 user_not_found {user} for a deletion, user_rejected {reason}.
+-- Tables:    as rights_snapshot().
+CREATE OR REPLACE FUNCTION pgcursus_internal.user_change_snapshot(
+  _principal text, _removes boolean, _kind text, _permissions text, _granted text, _revoked text)
+RETURNS text
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _hint pg_catalog.text;
+BEGIN
+  IF _removes AND NOT EXISTS (SELECT FROM pgcursus_internal.users u WHERE u.principal = _principal) THEN
+    PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
+  END IF;
+  RETURN rights_snapshot('{}', _removes, NULL, _user => _principal, _kind => _kind, _permissions => _permissions,
+                         _granted => _granted, _revoked => _revoked);
+EXCEPTION WHEN invalid_parameter_value THEN
+  GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
+  PERFORM reject_user_change(SQLERRM, _hint);
+  RETURN NULL;
 END
 $$;
 
@@ -228,6 +249,14 @@ BEGIN
     older := NULL;
   END IF;
 END
+$$;
+
+-- reject_user_change (private): raises PC001 user_rejected with the message and the hint of an error.
+CREATE OR REPLACE FUNCTION pgcursus_internal.reject_user_change(_message text, _hint text)
+RETURNS void
+LANGUAGE sql STABLE
+AS $$
+  SELECT pgcursus_internal.raise_error('user_rejected', jsonb_build_object('reason', rtrim(left(_message, 400) || '. ' || _hint, '. ')))
 $$;
 
 -- user_revision (private): returns a number that changes with every change of a user, and reveals nothing of its credentials.

@@ -312,7 +312,7 @@ END
 $$;
 
 -- inherit_acl_entries (private): copies the ACL entries that match only a topic to its new dead-letter topic, as literal entries.
--- Tables:    acl_entries (read), and as add_acl_entries().
+-- Tables:    acl_entries (written), and as add_acl_entries().
 CREATE OR REPLACE FUNCTION pgcursus_internal.inherit_acl_entries(_source pgcursus_internal.topic_definitions, _name text)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -324,6 +324,10 @@ BEGIN
      FROM (SELECT e.* FROM matching_acl_entries('topic', _source.name) e
            EXCEPT
            SELECT e.* FROM matching_acl_entries('topic', _name) e) n;
+  UPDATE acl_entries c SET is_legacy = true  -- a copy has the meaning of its original
+    FROM matching_acl_entries('topic', _source.name) e
+   WHERE e.is_legacy AND (c.resource_type, c.resource_name, c.pattern_type, c.principal, c.host, c.operation, c.permission)
+                         = ('topic', _name, 'literal', e.principal, e.host, e.operation, e.permission);
 END
 $$;
 

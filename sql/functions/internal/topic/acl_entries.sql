@@ -64,18 +64,17 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
+  _probes pg_catalog.jsonb;
+  _before pg_catalog.text[];
   _losers pg_catalog.text;
+  _is_new boolean;
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.add_acl_entry');
   PERFORM check_acl_entry_can_match(resource_type, resource_name, principal, host);
-  _losers := (SELECT string_agg(format('%s (%s)', l.principal, l.operation), ', ')
-                FROM acl_entry_losses(resource_type, resource_name, pattern_type, principal, host, operation) l);
-  IF _losers IS NOT NULL THEN
-    RAISE WARNING 'the first ACL entry of % "%" takes access away from %', resource_type, resource_name, _losers
-      USING HINT = 'To keep that access, add an entry for each of them in the same transaction.';
-  END IF;
+  _probes := rights_probes(ARRAY[ROW(resource_type, coalesce(resource_name, ''), pattern_type, principal, host, operation, permission, false)::acl_entries]);
+  _before := ARRAY(SELECT h.probe || ' ' || h.holder FROM access_holders(_probes) h);
   BEGIN
-    RETURN add_acl_entries(
+    _is_new := add_acl_entries(
       _resource_types => ARRAY[resource_type], _resource_names => ARRAY[resource_name],
       _pattern_types => ARRAY[pattern_type], _principals => ARRAY[principal], _hosts => ARRAY[host],
       _operations => ARRAY[operation], _permissions => ARRAY[permission]) > 0;
@@ -86,6 +85,15 @@ BEGIN
       HINT = 'The function''s reference lists the values, which are lowercase. '
              'The resource name must have 1 to 1000 bytes, the principal 1 to 500, and the host 1 to 100.';
   END;
+  _losers := (SELECT string_agg(l.holder, ', ' ORDER BY l.holder)
+                FROM (SELECT DISTINCT substr(d.access, strpos(d.access, ' ') + 1) COLLATE "C" AS holder
+                        FROM (SELECT unnest(_before) EXCEPT SELECT h.probe || ' ' || h.holder FROM access_holders(_probes) h) d (access)) l
+               WHERE l.holder <> format('%s (%s)', principal, operation));
+  IF _losers IS NOT NULL THEN
+    RAISE WARNING 'the ACL entry of % "%" takes access away from %', resource_type, resource_name, _losers
+      USING HINT = 'To keep that access, add an entry for each of them in the same transaction.';
+  END IF;
+  RETURN _is_new;
 END
 $$;
 
@@ -179,6 +187,32 @@ BEGIN
 END
 $$;
 
+-- access_holders (private): returns who may read or write the resources of each probe, such as `User:shop (write)`.
+--
+-- Tables:    users, cluster_settings (read), and as role_access() and user_is_allowed().
+--
+-- A session has no broker to ask about users, so this covers only their topics, groups and transactional IDs.
+CREATE OR REPLACE FUNCTION pgcursus_internal.access_holders(_probes jsonb)
+RETURNS TABLE (probe bigint, holder text)
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN QUERY
+  SELECT a.probe, format('User:%s (%s)', a.principal,
+                         operation_rights() -> a.operation -> (_probes -> (a.probe::int - 1) ->> 'resource') ->> 'acl_operation')
+    FROM role_access(_probes) a
+   UNION
+  SELECT p.n, format('User:%s (%s)', coalesce(u.name, 'ANONYMOUS'), o.operation) COLLATE "default"
+    FROM jsonb_array_elements(_probes) WITH ORDINALITY AS p (probe, n)
+    JOIN (VALUES ('topic', 'read'), ('topic', 'write'), ('group', 'read'), ('transactional_id', 'write')) AS o (type, operation)
+      ON o.type = p.probe ->> 'resource'
+   CROSS JOIN (SELECT s.principal::text, s.permissions || s.kind FROM users s
+                UNION ALL
+               SELECT NULL, NULL FROM cluster_settings s WHERE NOT s.requires_authentication) u (name, permissions)
+   WHERE user_is_allowed(u.name, u.permissions, NULL, o.type, p.probe ->> 'name', o.operation);
+END
+$$;
+
 -- keep_anonymous_administrator (private): fails if a broker's client without a login could no longer manage the entries.
 --
 -- Errors:    PC001 user_rejected {reason}.
@@ -190,12 +224,12 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _client CONSTANT jsonb := current_client();
+  _client  CONSTANT jsonb := current_client();
+  _entries CONSTANT acl_entries[] := ARRAY(SELECT e FROM matching_acl_entries('cluster', 'kafka-cluster') e);
 BEGIN
   IF _client IS NOT NULL AND NOT (SELECT s.requires_authentication FROM cluster_settings s)
-     AND EXISTS (SELECT FROM matching_acl_entries('cluster', 'kafka-cluster'))
-     AND NOT entries_allow(ARRAY(SELECT e FROM matching_acl_entries('cluster', 'kafka-cluster') e), 'alter',
-                           _user => 'ANONYMOUS', _address => acl_host_range(_client ->> 'address')) THEN
+     AND entries_close(_entries, _user => 'ANONYMOUS')
+     AND NOT entries_allow(_entries, 'alter', _user => 'ANONYMOUS', _address => acl_host_range(_client ->> 'address')) THEN
     PERFORM raise_error('user_rejected', jsonb_build_object('reason',
       'no client could manage ACLs afterwards; while authentication is disabled, the entries of the cluster must allow alter to ANONYMOUS'));
   END IF;

@@ -1,0 +1,181 @@
+#include "admin/acl_keeping.h"
+
+#include <json-c/json.h>
+#include <string.h>
+
+static const struct acl_entry *requested(const struct acl_keeping *keeping, size_t index) {
+  return (const struct acl_entry *)keeping->entries.data + index;
+}
+
+/* The sets are objects whose keys are texts from memory_format(), which these functions free. */
+static bool set_has(struct json_object *set, char *key) {
+  bool is_member = json_object_object_get_ex(set, key, nullptr);
+  free(key);
+  return is_member;
+}
+
+/* Returns whether the key is new. */
+static bool set_add(struct json_object *set, char *key) {
+  int before = json_object_object_length(set);
+  json_object_object_add(set, key, nullptr);
+  free(key);
+  return json_object_object_length(set) > before;
+}
+
+/* Adds an entry for any host and the requested type of resource, unless it was added before. */
+static void add(struct acl_keeping *keeping, const char *permission, const char *principal,
+                const char *operation, struct slice pattern, struct slice name) {
+  if (!set_add(keeping->seen,
+               memory_format("%s %s %.*s %zu %s %.*s", permission, operation, SLICE_PRINT(pattern),
+                             strlen(principal), principal, SLICE_PRINT(name)))) {
+    return;
+  }
+  const struct acl_entry entry = {
+      {[ACL_PART_RESOURCE] = requested(keeping, 0)->parts[ACL_PART_RESOURCE],
+       [ACL_PART_NAME] = arena_copy(keeping->arena, name),
+       [ACL_PART_PATTERN] = pattern,
+       [ACL_PART_PRINCIPAL] = slice_text(arena_format(keeping->arena, "User:%s", principal)),
+       [ACL_PART_HOST] = slice_text("*"),
+       [ACL_PART_OPERATION] = slice_text(operation),
+       [ACL_PART_PERMISSION] = slice_text(permission)}};
+  buffer_append(&keeping->entries, &entry, sizeof entry);
+}
+
+/* ------------------------------------------------------------------ losses */
+
+static bool is_denied_on_purpose(const struct acl_keeping *keeping, const char *principal,
+                                 const char *operation) {
+  for (size_t i = 0; i < keeping->requested_count; i++) {
+    const struct slice *parts = requested(keeping, i)->parts;
+    struct slice named = parts[ACL_PART_PRINCIPAL];
+    named = slice_of(named.data + strlen("User:"), named.length - strlen("User:"));
+    if (slice_equals_text(parts[ACL_PART_PERMISSION], "deny") &&
+        slice_equals_text(parts[ACL_PART_HOST], "*") &&
+        (slice_equals_text(named, principal) || slice_equals_text(named, "*")) &&
+        (slice_equals_text(parts[ACL_PART_OPERATION], operation) ||
+         slice_equals_text(parts[ACL_PART_OPERATION], "all"))) {
+      return true;
+    }
+  }
+  return false;
+}
+
+/* Returns whether the principal gets an entry. */
+static bool keep(struct acl_keeping *keeping, const char *principal, const char *operation) {
+  if (is_denied_on_purpose(keeping, principal, operation)) return false;
+  const struct acl_entry first = *requested(keeping, 0);
+  add(keeping, "allow", principal, operation, first.parts[ACL_PART_PATTERN],
+      first.parts[ACL_PART_NAME]);
+  set_add(keeping->seen, memory_format("kept %s", principal));
+  return true;
+}
+
+/* Describe comes last, and only if no other operation implies it. */
+static void undo_loss(struct acl_keeping *keeping, const struct rights_difference *loss) {
+  if (strcmp(loss->principal, "ANONYMOUS") == 0) {
+    keep(keeping, loss->principal, "all");
+    return;
+  }
+  bool names_subjects = slice_starts_with(requested(keeping, 0)->parts[ACL_PART_NAME],
+                                          slice_text(resource_namings[ON_SUBJECT].prefix));
+  for (size_t i = 0; i < loss->check_count; i++) {
+    const struct rights_check *check = loss->checks[i];
+    if (!check->is_main || check->acl == ACL_DESCRIBE) continue;
+    /* Delete on the pattern of a subject's topic would also allow deleting that topic. */
+    if (check->acl == ACL_DELETE && loss->resource == ON_SUBJECT && !names_subjects) continue;
+    if (keep(keeping, loss->principal, check->label)) {
+      set_add(keeping->seen, memory_format("describes %s", loss->principal));
+    }
+  }
+  for (size_t i = 0; i < loss->check_count; i++) {
+    if (loss->checks[i]->is_main && loss->checks[i]->acl == ACL_DESCRIBE &&
+        !set_has(keeping->seen, memory_format("describes %s", loss->principal))) {
+      keep(keeping, loss->principal, "describe");
+    }
+  }
+}
+
+/* ------------------------------------------------------------------ gains */
+
+static const char *name_at(const struct rights_probe *probe, size_t index) {
+  return json_object_get_string(json_object_array_get_idx(probe->names, index));
+}
+
+/* Whether the deny entry for another probe's prefix covers this name too. */
+static bool has_shorter_prefix(const struct rights_difference *gain, const struct rights_probe *own,
+                               const char *name) {
+  for (size_t i = 0; i < gain->probe_count; i++) {
+    const struct rights_probe *probe = gain->probes[i];
+    if (probe != own && probe->stands_for == PROBE_FUTURE_PREFIX &&
+        slice_starts_with(slice_text(name), slice_text(name_at(probe, 0)))) {
+      return true;
+    }
+  }
+  return false;
+}
+
+static void undo_gain(struct acl_keeping *keeping, const struct rights_difference *gain,
+                      const char *operation) {
+  for (size_t i = 0; i < gain->probe_count; i++) {
+    const struct rights_probe *probe = gain->probes[i];
+    const char *pattern = probe->stands_for == PROBE_FUTURE_PREFIX ? "prefixed" : "literal";
+    for (size_t n = 0; n < json_object_array_length(probe->names); n++) {
+      if (has_shorter_prefix(gain, probe, name_at(probe, n))) continue;
+      char *name =
+          memory_format("%s%s", resource_namings[gain->resource].prefix, name_at(probe, n));
+      if (*name)
+        add(keeping, "deny", gain->principal, operation, slice_text(pattern), slice_text(name));
+      free(name);
+    }
+  }
+}
+
+/* In the first comparison, every gain comes from the requested entries. */
+static void handle_gain(struct acl_keeping *keeping, const struct rights_difference *gain,
+                        bool is_first) {
+  for (size_t i = 0; i < gain->check_count; i++) {
+    const struct rights_check *check = gain->checks[i];
+    if (!check->is_main || gain->host) continue;
+    char *key = memory_format("%s %s", check->label, gain->principal);
+    if (is_first) {
+      set_add(keeping->intended, key);
+    } else if (!set_has(keeping->intended, key) &&
+               set_has(keeping->seen, memory_format("kept %s", gain->principal))) {
+      undo_gain(keeping, gain, check->label);
+    }
+  }
+}
+
+/* ------------------------------------------------------------------ a round */
+
+bool acl_keeping_extend(struct acl_keeping *keeping, const struct rights_diff *diff) {
+  size_t length = keeping->entries.length;
+  bool is_first = keeping->seen == nullptr;
+  if (is_first) {
+    keeping->requested_count = length / sizeof(struct acl_entry);
+    keeping->seen = json_object_new_object();
+    keeping->intended = json_object_new_object();
+  }
+  struct slice type = requested(keeping, 0)->parts[ACL_PART_RESOURCE];
+  for (const struct rights_difference *each = diff->differences; each; each = each->next) {
+    /* A group also depends on its topics, and follows once they are put right. So does a subject.
+     */
+    if (!slice_equals_text(type,
+                           acl_resource_words[resource_namings[each->resource].acl_resource]) ||
+        (!is_first && each->resource == ON_SUBJECT && keeping->entries.length > length)) {
+      continue;
+    }
+    if (each->is_gain) {
+      handle_gain(keeping, each, is_first);
+    } else if (!each->host) {
+      undo_loss(keeping, each);
+    }
+  }
+  return keeping->entries.length > length;
+}
+
+void acl_keeping_release(struct acl_keeping *keeping) {
+  buffer_release(&keeping->entries);
+  json_object_put(keeping->seen);
+  json_object_put(keeping->intended);
+}
