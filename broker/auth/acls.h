@@ -104,13 +104,14 @@ struct acl_client {
   const char *subject, *common_name;
   /* If it is empty, a host-specific entry never allows, and always denies. */
   struct slice address;
+  bool is_user;  /* false while authentication is disabled */
   bool is_admin; /* legacy allow entries do not match it */
 };
 
 /* What some entries of a resource say about one operation of one client. */
 struct acl_findings {
   bool allows, denies;
-  /* The client needs an allow entry. An allow entry never closes a resource to a principal that it
+  /* The client needs an allow entry. An allow entry never closes a resource to a user that it
    * names, unless it is a legacy one. Every other entry does. */
   bool closes;
   bool has_legacy;

@@ -106,6 +106,7 @@ static struct acl_client acl_client_of(const struct actor *actor) {
                              .subject = actor->identity->subject,
                              .common_name = actor->identity->common_name,
                              .address = slice_text(actor->identity->address),
+                             .is_user = true,
                              .is_admin = is_admin(actor)};
 }
 

@@ -1,4 +1,4 @@
--- A user's kind is stored, and an allow entry takes nothing from its principal. Existing users and entries keep their meaning.
+-- A user's kind is stored, and an allow entry takes nothing from its user. Existing users and entries keep their meaning.
 
 DROP FUNCTION IF EXISTS pgcursus.set_user, pgcursus.list_users, pgcursus_internal.set_user_as, pgcursus_internal.login_users,
   pgcursus_internal.save_user, pgcursus_internal.amend_user, pgcursus_internal.acl_entry_losses,
@@ -13,4 +13,4 @@ COMMENT ON COLUMN pgcursus_internal.users.permissions IS 'Coarse permissions; se
 ALTER TABLE pgcursus_internal.acl_entries ADD is_legacy boolean NOT NULL DEFAULT true;
 ALTER TABLE pgcursus_internal.acl_entries ALTER is_legacy SET DEFAULT false;
 COMMENT ON COLUMN pgcursus_internal.acl_entries.is_legacy IS
-  'Created by 0.6.0 or earlier. It also closes the resource to its own principal, and gives an administrator nothing.';
+  'Created by 0.6.0 or earlier. It also closes the resource to the user that it names, and gives an administrator nothing.';

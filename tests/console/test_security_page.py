@@ -4,9 +4,11 @@ import contextlib
 
 import pytest
 
+from api_client import Api
 from credentials import log_in, set_user
 from harness import sql, wait_until
 from kafka_requests import Kafka
+from oauth_issuer import AUDIENCE, ISSUER, Issuer, Key
 
 pytestmark = pytest.mark.slow
 
@@ -122,6 +124,7 @@ def test_a_new_password_does_not_replace_one_that_was_set_meanwhile(browser, sit
     stored = "SELECT u::text FROM pgcursus_internal.users u WHERE principal = 'temp'"
     before = site.sql(stored)
     browser.click("group")
+    browser.see('User "temp" gains')
     browser.fill("New password", "second\n")
     browser.see("Nothing was saved", "may have a new password")
     assert site.sql(stored) == before
@@ -189,6 +192,7 @@ def test_the_dialog_says_how_to_end_the_connections_of_a_leaked_password(browser
     browser.open_dialog("Create user")
     browser.fill("Name", "shop")
     browser.click("topic.read")
+    browser.see('User "shop" gains')
     browser.fill("Password", "another\n")
     browser.see("Created user shop")
     assert site.kafka("shop", "another").read("orders") == {}
@@ -203,7 +207,8 @@ def test_a_user_with_an_unusual_name_is_created_allowed_and_deleted(browser, sit
     site.open("security")
     browser.open_dialog("Create user")
     browser.fill("Name", typed)
-    browser.fill("Password", "secret\n")
+    browser.fill("Password", "secret")
+    browser.click("Create")
     browser.click(f"ACLs of {name}")
     browser.see("No ACL entry matches")
     browser.open_dialog("Create ACL")
@@ -243,7 +248,7 @@ def test_acls_are_shared_with_kafka(browser, site):
         "create_acls", 3, creations=[dict(entry, principal="User:<b>x", host="*", permission_type=ALLOW)]
     )
     site.open("security/acls")
-    browser.see("<b>x no such user\ttopic shop- prefix\tallow read")
+    browser.see("<b>x\ttopic shop- prefix\tallow read", "no effect there is no such user")
     browser.open_dialog("Create ACL")
     browser.fill("Principal", "role:audit")
     browser.click("write")  # which a cluster does not have
@@ -294,13 +299,14 @@ def test_a_deny_entry_names_who_else_loses_access_and_can_keep_it(browser, site)
     site.add_user("shop", "topic.read,topic.write")
     site.open("security/acls")
     begin_acl(browser, "intern", "deny", "write", "shared")
-    browser.see("These lose access", "shop: ")
+    browser.see('User "shop" loses write, read and describe on topic "shared".')
     browser.check_page("acl-losses")
-    browser.click("Keep this access")
     site.add_user("late", "topic.read")
     browser.click("Create")
-    browser.see("Nothing was created, because other users are now affected", "late: ")
+    browser.see("Nothing was changed, because the effect is now a different one", 'User "late" loses')
     assert site.acls() == set()
+    browser.click("Keep this access")
+    browser.see("That creates 4 further entries")
     browser.click("Create")
     browser.see("Created ")
     intern, shop = site.kafka("intern"), site.kafka("shop")
@@ -316,7 +322,7 @@ def test_a_first_entry_without_authentication_names_the_anonymous_clients(browse
     browser.check_page("users-empty")
     browser.click("ACLs")
     begin_acl(browser, "billing", "allow", "read", "orders")
-    browser.see("ANONYMOUS: all on orders")
+    browser.see("A client without a login loses write, read")
     browser.click("Keep this access")
     browser.click("Create")
     browser.see("ANONYMOUS\ttopic orders\tallow all", "billing\ttopic orders\tallow read")
@@ -339,11 +345,11 @@ def test_an_entry_for_an_administrator_or_an_unknown_user_is_marked(browser, sit
     site.add_user("ann", "admin")
     site.open("security/acls")
     begin_acl(browser, "anne", "deny", "all", "payroll")
-    browser.see("There is no user anne")
+    browser.see("has no effect on anne, because there is no such user")
     browser.fill("Principal", "ann")
-    browser.see("ann is an administrator, to whom ACL entries do not apply")
+    browser.see("has no effect on ann, because the user is an administrator")
     browser.click("Create")
-    browser.see("ann admin: no effect\ttopic payroll")
+    browser.see("ann\ttopic payroll", "no effect the user is an administrator")
 
 
 def test_an_entry_that_exists_or_is_gone_is_reported_as_such(browser, site):
@@ -382,6 +388,158 @@ def test_a_user_with_entries_for_the_cluster_gets_the_buttons_that_work(browser,
     browser.click("Create")
     browser.see("5 ACL entries")
     assert site.sql("SELECT operation FROM pgcursus.audit_log WHERE outcome = 'denied'") == []
+
+
+# ---- the effects of a change ---------------------------------------------------------------------
+
+
+def may(site, user, topic):
+    """What a new connection of the user can do, as "r", "w", both or neither."""
+    client = site.kafka(user)
+    codes = {"r": client.fetch(topic)["error_code"], "w": client.produce(topic, "x")[0]}
+    return "".join(letter for letter, code in codes.items() if code != TOPIC_AUTHORIZATION_FAILED)
+
+
+def test_a_deny_entry_on_a_prefix_warns_about_future_topics_and_keeps_them(browser, site):
+    site.add_user("intern", "topic.read,topic.write")
+    site.add_user("shop", "topic.read,topic.write")
+    site.add_user("hr")
+    site.sql(
+        """SELECT pgcursus.create_topic('hr.payroll'), pgcursus.add_acl_entry('topic', 'hr.payroll', 'User:hr', 'read')"""
+    )
+    site.open("security/acls")
+    begin_acl(browser, "intern", "deny", "read", "hr.")
+    browser.fill("Pattern", "prefixed")
+    browser.see('User "shop" loses write, read and describe on future topics that begin with "hr.".')
+    browser.click("Keep this access")
+    browser.see('User "intern" loses read on future topics that begin with "hr.".', "further entries")
+    assert 'User "shop"' not in browser.text()
+    browser.check_page("acl-keeping")
+    browser.click("Create")
+    browser.see("Created ")
+    assert "allow User:shop read topic hr. prefixed *" in site.acls()
+    site.sql("SELECT pgcursus.create_topic('hr.leave')")
+    assert [may(site, user, "hr.leave") for user in ("shop", "intern", "hr")] == ["rw", "w", ""]
+    assert [may(site, user, "hr.payroll") for user in ("shop", "intern", "hr")] == ["", "", "r"]
+
+
+def test_unticking_the_last_permission_leaves_a_user_nothing(browser, site):
+    site.add_user("intern", "topic.read")
+    site.sql("SELECT pgcursus.create_topic('orders'), pgcursus.add_acl_entry('topic', 'orders', 'User:intern', 'all')")
+    site.open("security")
+    browser.open_dialog("Edit intern")
+    browser.click("topic.read")
+    browser.see('User "intern" loses read')
+    assert "gains" not in browser.text()
+    browser.click("Save")
+    browser.see("intern\tno access")
+    assert may(site, "intern", "orders") == ""
+
+    browser.open_dialog("Edit intern")
+    browser.click("Always (ACL user)")
+    browser.see('User "intern" gains write, read')
+    browser.click("Save")
+    browser.see("intern\tACLs only")
+    assert site.sql("SELECT kind FROM pgcursus.list_users() WHERE principal = 'intern'") == [["acl"]]
+    assert may(site, "intern", "orders") == "rw"
+
+
+def test_a_permission_takes_nothing_from_an_acl_user(browser, site):
+    site.add_user("billing")
+    site.sql(
+        "SELECT pgcursus.create_topic('orders'), pgcursus.add_acl_entry('topic', 'orders', 'User:billing', 'read')"
+    )
+    site.open("security")
+    browser.open_dialog("Edit billing")
+    browser.click("group")
+    browser.click("Save")
+    browser.see("billing\tgroup and ACLs")
+    assert site.users()["billing"] == {"group"} and may(site, "billing", "orders") == "r"
+
+
+def test_deleting_the_last_entry_names_who_gains_access_and_a_new_user_what_it_inherits(browser, site):
+    site.add_user("intern", "topic.read")
+    site.sql("SELECT pgcursus.create_topic('payroll'), pgcursus.add_acl_entry('topic', 'payroll', 'User:hr', 'read')")
+    site.open("security")
+    browser.open_dialog("Create user")
+    browser.fill("Name", "hr")
+    browser.see('User "hr" gains read and describe on topic "payroll".')
+    browser.click("Cancel")
+    browser.click("ACLs")
+    browser.open_dialog("Delete allow User:hr")
+    browser.see('User "intern" gains read and describe on topic "payroll".')
+    browser.check_page("acl-deletion")
+    assert may(site, "intern", "payroll") == ""
+    browser.click("Delete")
+    browser.see("No ACL entries yet")
+    assert may(site, "intern", "payroll") == "r"
+
+
+def test_an_allow_entry_beyond_the_permissions_is_marked(browser, site):
+    site.add_user("team2", "group")
+    site.open("security/acls")
+    begin_acl(browser, "team2", "allow", "read", "orders")
+    browser.see("The entry for read has no effect on team2, because the user lacks the permission topic.read.")
+    browser.click("Create")
+    browser.see("no effect the user lacks the permission topic.read")
+    browser.check_page("acl-without-effect")
+    assert may(site, "team2", "orders") == ""
+    site.sql("SELECT pgcursus.set_user('team2', '{group,topic.read}', NULL, NULL, true)")
+    wait_until(lambda: may(site, "team2", "orders") == "r", what="the permission")
+    browser.driver.refresh()
+    browser.see("allow read")
+    assert "no effect" not in browser.text()
+
+
+def test_with_oauth_an_entry_needs_no_user_and_deleting_a_user_shows_what_its_tokens_gain(
+    browser, start_broker, database
+):
+    key = Key("p256")
+    set_user(database, "ops", "*", "secret")
+    set_user(database, "billing", "topic.read", "secret")
+    sql(
+        database,
+        "SELECT pgcursus.create_topic('orders'), pgcursus.add_acl_entry('topic', 'orders', 'User:billing', 'write')",
+    )
+    with Issuer([key]) as issuer, contextlib.ExitStack() as stack:
+        oauth = {"jwks_endpoint_url": f"{issuer.url}/jwks", "expected_issuer": ISSUER, "expected_audience": AUDIENCE}
+        broker = start_broker(database, enable_sasl=True, **{f"sasl_oauthbearer_{k}": v for k, v in oauth.items()})
+
+        def rights_of_token(name):
+            return Api(broker, Authorization=f"Bearer {key.token(sub=name)}").get("/rights", topic="orders")[
+                "operations"
+            ]
+
+        Site(browser, broker, stack).open("security/acls")
+        begin_acl(browser, "reports", "allow", "read", "orders")
+        browser.see('User "reports" gains read and describe on topic "orders".')
+        assert "no effect on" not in browser.text()
+        browser.click("Create")
+        browser.see("Created 1 ACL entry")
+        assert "fetch" in rights_of_token("reports") and "produce" not in rights_of_token("billing")
+        browser.click("Users")
+        browser.open_dialog("Delete billing")
+        browser.see('User "billing" gains write on topic "orders".')
+        browser.click("Delete")
+        browser.see("Deleted user billing")
+        assert "produce" in rights_of_token("billing")
+
+
+def test_an_administrator_without_other_permissions_learns_why_pages_are_missing(browser, site):
+    site.open("")
+    browser.see("1 user", "Those pages need the permission topic.read")
+
+
+def test_a_second_quota_for_a_user_and_one_for_a_role_are_refused(browser, site):
+    site.sql("""SELECT pgcursus.set_client_quota('shop', '', '{"max_topics": 1}')""")
+    site.open("security/quotas")
+    browser.open_dialog("Set quota")
+    browser.fill("User", "shop")
+    browser.fill("Topics", "2\n")
+    browser.see("user shop has a quota")
+    browser.fill("User", "role:app\n")
+    browser.see("quotas do not apply to database roles")
+    assert site.quotas("max_topics") == [["shop", "1"]]
 
 
 # ---- quotas --------------------------------------------------------------------------------------

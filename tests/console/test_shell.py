@@ -172,7 +172,10 @@ def test_two_brokers_behind_a_proxy_with_tls_share_a_login(browser, start_broker
             first.stop()
             browser.click("Security")
             browser.open_dialog("Create user")
-            browser.fill("Name", "shop\n")
+            browser.fill("Name", "shop")
+            browser.click("topic.read")
+            browser.see('User "shop" gains read and describe on topic "orders"')
+            browser.click("Create")
             browser.see("2 users")
             assert topics(second) == ["orders"]
             second.stop()

@@ -23,10 +23,31 @@ POLICIES = {
     "frozen": {"auth_policy": "deny_write"},
     "misc": {},
 }
-EXISTING = {"topic": [*POLICIES, "orders.dlq"], "group": ["g.orders", "g.leave"], "subject": ["orders-value", "free"], "bucket": ["b"]}
-FUTURE = {"topic": ["hr.new", "hr.pay2", "later", "zoo"], "group": ["g.new", "zoo"], "transactional_id": ["tx.1", "zoo"]}
+EXISTING = {
+    "topic": [*POLICIES, "orders.dlq"],
+    "group": ["g.orders", "g.leave"],
+    "subject": ["orders-value", "free"],
+    "bucket": ["b"],
+}
+FUTURE = {
+    "topic": ["hr.new", "hr.pay2", "later", "zoo"],
+    "group": ["g.new", "zoo"],
+    "transactional_id": ["tx.1", "zoo"],
+}
 PATTERNS = {
-    "topic": ["*", "hr.*", "hr.p*", "hr.pay", "hr.leave", "orders", "frozen", "later", "_schema_orders-value", "_schema_*", "_kv_b"],
+    "topic": [
+        "*",
+        "hr.*",
+        "hr.p*",
+        "hr.pay",
+        "hr.leave",
+        "orders",
+        "frozen",
+        "later",
+        "_schema_orders-value",
+        "_schema_*",
+        "_kv_b",
+    ],
     "group": ["*", "g.*", "g.leave", "g.new"],
     "transactional_id": ["tx.*"],
     "cluster": ["kafka-cluster"],
@@ -58,7 +79,10 @@ def create_resources(broker):
     )
     with contextlib.closing(log_in(broker, "PLAIN", "root", "secret", Kafka)) as kafka:
         assert kafka.commit("g.leave", "hr.leave", {0: 0}) == kafka.commit("g.orders", "orders", {0: 0}) == [0]
-    sql(broker.dsn, "SELECT pgcursus_internal.dead_letter_topic(log_id, '.dlq') FROM pgcursus_internal.topic_definitions WHERE name = 'orders'")
+    sql(
+        broker.dsn,
+        "SELECT pgcursus_internal.dead_letter_topic(log_id, '.dlq') FROM pgcursus_internal.topic_definitions WHERE name = 'orders'",
+    )
     for subject in EXISTING["subject"]:
         assert Registry(broker, "root:secret").register(subject, SCHEMA)[0] == 200
     for name, policy in POLICIES.items():

@@ -9,11 +9,14 @@ static CONTROL_STATEMENT(
     show_users, .base.sql = "SELECT * FROM pgcursus_internal.show_users($1::jsonb,$2,$3,$4)",
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8, DB_INT8}, .is_read_only = true);
 /* They differ in how the audit log names an attempt that fails. */
-#define SAVE_USER                                                      \
-  .base.sql = "SELECT pgcursus_internal.save_user($1,$2,$3,$4,$5,$6)", \
-  .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_TEXT}
-static CONTROL_STATEMENT(save_user, SAVE_USER, .audit = {"alter_user", "user", 1});
-static CONTROL_STATEMENT(create_user, SAVE_USER, .audit = {"create_user", "user", 1});
+static CONTROL_STATEMENT(save_user,
+                         .base.sql = "SELECT pgcursus_internal.save_user($1,$2,$3,$4,$5,$6)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_TEXT},
+                         .audit = {"alter_user", "user", 1});
+static CONTROL_STATEMENT(create_user,
+                         .base.sql = "SELECT pgcursus_internal.save_user($1,$2,$3,$4,$5,$6)",
+                         .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_TEXT},
+                         .audit = {"create_user", "user", 1});
 static CONTROL_STATEMENT(amend_user,
                          .base.sql = "SELECT pgcursus_internal.amend_user($1,$2,$3,$4,$5,$6,$7)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8,

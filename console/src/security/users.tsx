@@ -52,12 +52,14 @@ function Rights({ permissions, kind }: { permissions: Bound<string[]>; kind: Bou
       <p className="muted">A permission covers every such object that ACL entries have not closed.</p>
       <fieldset>
         <legend>ACL entries count</legend>
-        <Radio group="kind" choice="acl" {...kind}>
-          Always (ACL user)
-        </Radio>
-        <Radio group="kind" choice="permissions" {...kind}>
-          Only within the permissions
-        </Radio>
+        <div className="choices">
+          <Radio group="kind" choice="acl" {...kind}>
+            Always (ACL user)
+          </Radio>
+          <Radio group="kind" choice="permissions" {...kind}>
+            Only within the permissions
+          </Radio>
+        </div>
       </fieldset>
     </>
   );

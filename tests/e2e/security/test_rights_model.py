@@ -104,7 +104,10 @@ def observable_rows(rows, entries):
     for row in rows:
         principal, resource = row["principal"].removeprefix("User:"), row["resource"]
         is_role = principal.startswith("role:")
-        if row["operation"] not in (tried_by_roles if is_role else tried).get(resource, ()) or row["host"] == "10.0.0.0/8":
+        if (
+            row["operation"] not in (tried_by_roles if is_role else tried).get(resource, ())
+            or row["host"] == "10.0.0.0/8"
+        ):
             continue
         patterns = {(e["pattern_type"], e["resource_name"]) for e in entries if e["resource_type"] == resource}
         names = [name for name in EXISTING.get(resource, []) if name in row["names"]]
@@ -138,14 +141,17 @@ def run_changes(broker, generator, count):
         print(change, *(effect["message"] for effect in preview["effects"]), sep="\n    ")
         if rule:
             principal, may_gain = rule
-            assert not {access for access in (lost if may_gain else gained) if is_named(access.principal, principal)}
+            users = {user for user in USERS if is_named(user, principal)}
+            assert not {access for access in (lost if may_gain else gained) if access.principal in users}
         elif change.get("keep_access"):
             check_kept_access(change, gained, lost)
         # For a user with entries for this address, a preview also has what changes at the other addresses.
         local = {entry["principal"].removeprefix("User:") for entry in entries if entry["host"] == "127.0.0.1"}
         for real, rows in (gained, preview["gains"]), (lost, preview["losses"]):
             shown = set(observable_rows(rows, entries))
-            assert real - shown == set() and {access for access in shown - real if access.principal not in local} == set()
+            assert (
+                real - shown == set() and {access for access in shown - real if access.principal not in local} == set()
+            )
         before, changed = after, changed + bool(gained or lost)
     assert changed > count // 5
 
@@ -161,7 +167,12 @@ def start_world(make_cluster, start_broker, settings, **more):
 
 @pytest.mark.parametrize(
     "requires_acls, count",
-    [(False, 60), (True, 25), pytest.param(False, 1000, marks=pytest.mark.slow), pytest.param(True, 300, marks=pytest.mark.slow)],
+    [
+        (False, 60),
+        (True, 25),
+        pytest.param(False, 1000, marks=pytest.mark.slow),
+        pytest.param(True, 300, marks=pytest.mark.slow),
+    ],
 )
 def test_rights_are_monotonic_and_previews_are_exact(make_cluster, start_broker, settings, requires_acls, count):
     broker = start_world(make_cluster, start_broker, settings, allow_everyone_if_no_acl_found=not requires_acls)

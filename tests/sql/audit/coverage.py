@@ -38,7 +38,7 @@ DATA_PLANE = set("""
     kv_listen kv_listen_as listen listen_as trim_unnotified_writes
     maintain release_disk_reserve report_failed_write store_housekeeping_settings
     transaction_status trim_buckets trim_offset_commits report_broker_activity unregister_broker wake_listeners
-    wake_limited_queues prepare_outbox stage_change stage_truncation
+    wake_limited_queues prepare_outbox stage_change stage_truncation rights_snapshot user_change_snapshot
 """.split())
 
 # A data-plane call reaches audit() through these only in rare cases. The broker does not log the event.

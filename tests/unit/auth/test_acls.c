@@ -29,7 +29,7 @@ static void without_an_address_a_host_never_allows_and_always_denies(void **stat
                                     {"open", "*", "allow"}};
   struct acls *acls = load("literal", entries, 4);
   assert_int_equal(read_from(acls, "local", "10.0.0.1"), ACL_ALLOWS);
-  assert_int_equal(read_from(acls, "local", ""), ACL_NO_ENTRY);
+  assert_int_equal(read_from(acls, "local", ""), ACL_DENIES);
   assert_int_equal(read_from(acls, "banned", "10.0.0.2"), ACL_ALLOWS);
   assert_int_equal(read_from(acls, "banned", ""), ACL_DENIES);
   assert_int_equal(read_from(acls, "open", ""), ACL_ALLOWS);

@@ -132,7 +132,7 @@ BEGIN
 
   SELECT u.* INTO _before FROM users u WHERE u.principal = set_user_as.principal FOR UPDATE;
   _is_new := NOT FOUND;
-  SELECT a.* INTO _after FROM user_after_change(principal, kind, array_to_string(permissions, ',', 'NULL')) a;
+  SELECT a.* INTO _after FROM user_after_change(principal, kind, permissions) a;
   IF _is_new AND NOT _has_password THEN
     RAISE EXCEPTION USING ERRCODE = 'no_data_found', MESSAGE =
       format('user "%s" does not exist, so a password is required', set_user_as.principal);
@@ -178,14 +178,13 @@ $$;
 
 -- user_after_change: returns the kind and the permissions that a user will have. The change and its preview both use it.
 --
--- Arguments: _kind, _permissions  NULL keeps the current value; _granted, _revoked  applied afterwards, or NULL.
---            The three lists are comma-separated.
+-- Arguments: _kind, _permissions  NULL keeps the current value; _granted, _revoked  comma-separated and applied afterwards, or NULL.
 -- Errors:    invalid_parameter_value.
 -- Tables:    users (read).
 --
 -- Only a new user's kind follows from its permissions.
 CREATE OR REPLACE FUNCTION pgcursus_internal.user_after_change(
-  _principal text, _kind text, _permissions text, _granted text DEFAULT NULL, _revoked text DEFAULT NULL,
+  _principal text, _kind text, _permissions text[], _granted text DEFAULT NULL, _revoked text DEFAULT NULL,
   OUT kind text, OUT permissions text[])
 LANGUAGE plpgsql STABLE
 AS $$
@@ -197,10 +196,10 @@ DECLARE
   _held    text[];
 BEGIN
   SELECT u.* INTO _user FROM users u WHERE u.principal = _principal;
-  _held := coalesce(string_to_array(lower(replace(_permissions, ' ', '') COLLATE "C"), ','), _user.permissions, '{}');
+  _held := ARRAY(SELECT lower(p COLLATE "C") FROM unnest(coalesce(_permissions, _user.permissions)) p);
   IF NOT (_held || _added) <@ (permission_names() || '*'::text) OR NOT _removed <@ permission_names() THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('invalid permissions {%s}', concat_ws(',', _permissions, nullif(_granted, ''), nullif(_revoked, ''))),
+      MESSAGE = format('invalid permissions %s', _permissions || _added || _removed),
       HINT = 'The permissions are admin, topic.read, topic.write, group, transaction and *.';
   ELSIF _kind NOT IN ('acl', 'permissions') THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = format('invalid user kind "%s"', _kind),

@@ -7,8 +7,8 @@
 --
 -- Design
 --   find_denial() decides one operation on one resource, as broker/auth/authorizer.c does for the principal role:NAME.
---   It looks up the required right in operation_rights(). If entries_close() the resource, or ACLs are required,
---   entries_allow() must hold. Otherwise that, or the topic's auth_policy in policy_allows(), suffices. authorize() raises the denial
+--   It looks up the required right in operation_rights(). If ACL entries match the resource, or ACLs are required,
+--   entries_allow() decides. Otherwise policy_allows() applies the topic's auth_policy. authorize() raises the denial
 --   as an error, and is_authorized() filters the public views.
 --
 --   The fast paths of publish(), take(), acknowledge() and decode_payload() inline open_to_all(), and skip the authorizer
@@ -30,6 +30,7 @@
 -- Returns:   NULL if the operation is allowed, or else the message and the hint of the error.
 -- Tables:    acl_entries, cluster_settings, topic_definitions, group_definitions (read).
 -- The decision is that of broker/auth/authorizer.c for the principal `role:NAME`, with GRANT in place of permissions.
+-- A role is not a user, so every entry closes a resource to it.
 -- Members of the schema's owner role are restricted only by write policies.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_denial(
   _caller pgcursus_internal.sql_caller, _operation text, _resource text, _name text,
@@ -59,10 +60,9 @@ BEGIN
   _type := _right ->> 'acl_resource';
   _acl_name := (_right ->> 'acl_name_prefix') || _name;
   _access := CASE WHEN _right ->> 'policy' IN ('read', 'write', 'either') THEN _right ->> 'policy' END;
-  IF _resource = 'subject' AND cardinality(_caller.roles) > 1 THEN  -- it may follow its topic for only one of them
-    RETURN (SELECT max(find_denial(caller_with_roles(ARRAY[r]), _operation, _resource, _name)) FROM unnest(_caller.roles) r);
-  ELSIF _resource = 'subject' THEN
-    IF follows_topic(_name, _right ->> 'acl_operation', _caller.roles[1]) THEN
+  IF _resource = 'subject' THEN  -- without entries of their own, TOPIC-key and TOPIC-value follow their topic
+    IF topic_of_subject(_name) IS NOT NULL
+       AND NOT EXISTS (SELECT FROM matching_acl_entries(_type, _acl_name) e WHERE e.resource_name <> '*') THEN
       _acl_name := topic_of_subject(_name);
     ELSE
       _access := NULL;
@@ -82,13 +82,13 @@ BEGIN
   FOREACH _role IN ARRAY _caller.roles LOOP
     _is_admin := pg_has_role(_role, current_user, 'USAGE');
     CONTINUE WHEN _is_admin AND _access IS DISTINCT FROM 'write';
-    IF NOT _is_admin AND entries_allow(_entries, _right ->> 'acl_operation', _role => _role) THEN
-      NULL;  -- an allow entry overrides the policy
-    ELSIF NOT _is_admin AND (_is_restricted OR entries_close(_entries, _role => _role)) THEN
-      RETURN ARRAY[format('the ACL of %s "%s" denies %s access to role "%s"', replace(_resource, 'store', 'object store'),
-                          _name, _right ->> 'acl_operation', _role),
-                   format('Principal "User:role:%s" needs an allow entry on %s "%s", and no deny entry. See add_acl_entry().',
-                          _role, _type, _acl_name)];
+    IF (_is_restricted OR cardinality(_entries) > 0) AND NOT _is_admin THEN
+      IF NOT entries_allow(_entries, _right ->> 'acl_operation', _role => _role) THEN
+        RETURN ARRAY[format('the ACL of %s "%s" denies %s access to role "%s"', replace(_resource, 'store', 'object store'),
+                            _name, _right ->> 'acl_operation', _role),
+                     format('Principal "User:role:%s" needs an allow entry on %s "%s", and no deny entry. See add_acl_entry().',
+                            _role, _type, _acl_name)];
+      END IF;
     ELSIF _access IS NOT NULL THEN
       IF _topic.name IS NULL THEN
         SELECT t.* INTO _topic FROM topic_definitions t WHERE t.name = _acl_name;
@@ -199,7 +199,7 @@ AS $$
      AND NOT (EXISTS (SELECT FROM acl_entries) AND (_uses_group OR has_acl_entries(_topic)))
 $$;
 
--- has_acl_entries: tests whether any ACL entry matches a topic. If so, its auth_policy may not apply.
+-- has_acl_entries: tests whether any ACL entry matches a topic. If so, its auth_policy does not apply.
 --
 -- Tables:    acl_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.has_acl_entries(_topic text)
@@ -337,27 +337,6 @@ BEGIN
 END
 $$;
 
--- entries_close: tests whether a role or a broker's user needs an allow entry for a resource; see struct acl_findings in
--- broker/auth/acls.h.
--- Arguments: as entries_allow().
-CREATE OR REPLACE FUNCTION pgcursus_internal.entries_close(
-  _entries pgcursus_internal.acl_entries[], _role name DEFAULT NULL, _user text DEFAULT NULL)
-RETURNS boolean
-LANGUAGE plpgsql STABLE
-AS $$
-DECLARE
-  _entry acl_entries;
-BEGIN
-  FOREACH _entry IN ARRAY _entries LOOP
-    IF _entry.permission = 'deny' OR _entry.is_legacy OR _entry.principal NOT LIKE 'User:%'
-       OR (substr(_entry.principal, 6) = _user OR is_principal_of(substr(_entry.principal, 6), _role)) IS NOT TRUE THEN
-      RETURN true;
-    END IF;
-  END LOOP;
-  RETURN false;
-END
-$$;
-
 -- acl_host_range: returns the addresses that the host of an ACL entry stands for; NULL for * and for an invalid host.
 CREATE OR REPLACE FUNCTION pgcursus_internal.acl_host_range(_host text)
 RETURNS inet
@@ -380,31 +359,6 @@ AS $$
   SELECT _name = '*'
       OR (CASE WHEN _name LIKE 'role:_%' AND octet_length(_name) <= 68  -- to_regrole() would truncate a longer one
                THEN pg_has_role(_role, to_regrole(quote_ident(substr(_name, 6)))::oid, 'USAGE') END) IS TRUE
-$$;
-
--- follows_topic (private): tests whether a subject is decided as its topic is, like follows_topic() in broker/auth/authorizer.c.
--- Tables:    acl_entries (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.follows_topic(_subject text, _operation text, _role name)
-RETURNS boolean
-LANGUAGE plpgsql STABLE
-AS $$
-DECLARE
-  _own acl_entries[];
-BEGIN
-  IF topic_of_subject(_subject) IS NULL THEN
-    RETURN false;
-  END IF;
-  _own := ARRAY(SELECT e FROM matching_acl_entries('topic', '_schema_' || _subject) e WHERE e.resource_name <> '*');
-  IF cardinality(_own) = 0 THEN
-    RETURN true;
-  ELSIF entries_allow(_own, _operation, _role => _role) OR EXISTS (SELECT FROM unnest(_own) e WHERE e.is_legacy) THEN
-    RETURN false;
-  END IF;
-  -- With an entry that allows everything, only a deny entry makes entries_allow() false.
-  RETURN NOT entries_close(_own, _role => _role)
-      OR NOT entries_allow(ARRAY(SELECT e FROM matching_acl_entries('topic', topic_of_subject(_subject)) e)
-                           || ROW('topic', '*', 'literal', 'User:*', '*', 'all', 'allow', false)::acl_entries, _operation, _role => _role);
-END
 $$;
 
 -- common_prefix_length (private): returns the number of characters with which two strings both begin.

@@ -24,13 +24,14 @@ AS $$
 DECLARE
   _needed        CONSTANT text := CASE _type WHEN 'topic' THEN 'topic.' || _operation WHEN 'group' THEN 'group' ELSE 'transaction' END;
   _entries       CONSTANT acl_entries[] := ARRAY(SELECT e FROM matching_acl_entries(_type, _name) e);
-  _name_in_acls  CONSTANT text := coalesce(_user, 'ANONYMOUS');
   _is_admin      CONSTANT boolean := _user IS NOT NULL AND _permissions && '{admin,*}';
   _is_permitted  CONSTANT boolean := _permissions && ARRAY[_needed, '*'];
-  _is_closed     CONSTANT boolean := entries_close(_entries, _user => _name_in_acls);
+  _is_closed     CONSTANT boolean := EXISTS (  -- as struct acl_findings in broker/auth/acls.h
+    SELECT FROM unnest(_entries) e
+     WHERE _user IS NULL OR e.permission = 'deny' OR e.is_legacy OR e.principal NOT IN ('User:*', 'User:' || _user));
   _entries_allow CONSTANT boolean := entries_allow(
     ARRAY(SELECT e FROM unnest(_entries) e WHERE NOT (_is_admin AND e.is_legacy AND e.permission = 'allow')), _operation,
-    _user => _name_in_acls, _address => _address);
+    _user => coalesce(_user, 'ANONYMOUS'), _address => _address);
   _requires_acls CONSTANT boolean := (SELECT s.requires_acls FROM cluster_settings s);
   _policy_allows CONSTANT boolean := NOT EXISTS (
     SELECT FROM topic_definitions t

@@ -180,8 +180,8 @@ BEGIN
   IF _removes AND NOT EXISTS (SELECT FROM pgcursus_internal.users u WHERE u.principal = _principal) THEN
     PERFORM raise_error('user_not_found', jsonb_build_object('user', _principal));
   END IF;
-  RETURN rights_snapshot('{}', _removes, NULL, _user => _principal, _kind => _kind, _permissions => _permissions,
-                         _granted => _granted, _revoked => _revoked);
+  RETURN rights_snapshot('{}', _removes, NULL, _user => _principal, _kind => _kind,
+                         _permissions => string_to_array(replace(_permissions, ' ', ''), ','), _granted => _granted, _revoked => _revoked);
 EXCEPTION WHEN invalid_parameter_value THEN
   GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
   PERFORM reject_user_change(SQLERRM, _hint);

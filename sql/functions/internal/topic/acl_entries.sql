@@ -228,7 +228,7 @@ DECLARE
   _entries CONSTANT acl_entries[] := ARRAY(SELECT e FROM matching_acl_entries('cluster', 'kafka-cluster') e);
 BEGIN
   IF _client IS NOT NULL AND NOT (SELECT s.requires_authentication FROM cluster_settings s)
-     AND entries_close(_entries, _user => 'ANONYMOUS')
+     AND cardinality(_entries) > 0
      AND NOT entries_allow(_entries, 'alter', _user => 'ANONYMOUS', _address => acl_host_range(_client ->> 'address')) THEN
     PERFORM raise_error('user_rejected', jsonb_build_object('reason',
       'no client could manage ACLs afterwards; while authentication is disabled, the entries of the cluster must allow alter to ANONYMOUS'));

@@ -27,7 +27,7 @@
 -- Tables:    cluster_settings, users, acl_entries (read), and as rights_probes() and role_changes().
 CREATE OR REPLACE FUNCTION pgcursus_internal.rights_snapshot(
   _configured jsonb, _removes boolean, _entries jsonb,
-  _user text DEFAULT NULL, _kind text DEFAULT NULL, _permissions text DEFAULT NULL, _granted text DEFAULT NULL, _revoked text DEFAULT NULL)
+  _user text DEFAULT NULL, _kind text DEFAULT NULL, _permissions text[] DEFAULT NULL, _granted text DEFAULT NULL, _revoked text DEFAULT NULL)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -76,7 +76,7 @@ BEGIN
                             FROM (SELECT *, true AS is_stored FROM acl_entries UNION ALL SELECT *, false FROM unnest(_changed)) a
                            GROUP BY 1, 2, 3, 4, 5, 6, 7) e),
       'probes', (SELECT json_agg(p.probe || jsonb_build_object('roles', _roles -> p.n::text) ORDER BY p.n)
-                   FROM jsonb_array_elements(_probes) WITH ORDINALITY AS p (probe, n)))
+                   FROM jsonb_array_elements(_probes) WITH ORDINALITY AS p (probe, n)))::text
       FROM cluster_settings s);
 END
 $$;
