@@ -215,7 +215,8 @@ static void evaluate_subject(const struct acl_subject *subject, enum acl_operati
   for (const struct acl_rule *entry = subject ? subject->entries : NULL; entry;
        entry = entry->next) {
     bool is_named = entry_names(entry, client);
-    found->closes |= !client->is_user || !is_named || !entry->allows || entry->is_legacy;
+    bool is_own = client->is_user && is_named && strcmp(entry->principal, "User:*") != 0;
+    found->closes |= !is_own || !entry->allows || entry->is_legacy;
     found->has_legacy |= entry->is_legacy;
     if (!is_named || !entry_covers(entry, operation) || !host_matches(entry, client->address)) {
       continue;

@@ -111,8 +111,8 @@ struct acl_client {
 /* What some entries of a resource say about one operation of one client. */
 struct acl_findings {
   bool allows, denies;
-  /* The client needs an allow entry. An allow entry never closes a resource to a user that it
-   * names, unless it is a legacy one. Every other entry does. */
+  /* The client needs an allow entry. Every entry has that effect, except a user's own allow entry
+   * that is not a legacy one. An entry for User:* is no user's own. */
   bool closes;
   bool has_legacy;
 };

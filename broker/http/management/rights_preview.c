@@ -117,9 +117,11 @@ static void write_names(struct buffer *out, const struct names *names, const cha
 
 static void write_resources(struct buffer *out, const struct rights_difference *difference) {
   const char *noun = nouns[difference->resource], *joint = " on ";
+  const struct names prefixes = list_names(difference, PROBE_FUTURE_PREFIX);
+  bool has_any_future = prefixes.total && *prefixes.first[0] == '\0';
   for (enum probe_kind kind = PROBE_EXISTING; kind <= PROBE_FUTURE_PREFIX; kind++) {
     const struct names names = list_names(difference, kind);
-    if (names.total == 0) continue;
+    if (names.total == 0 || (kind == PROBE_FUTURE_NAME && has_any_future)) continue;
     const char *plural = names.total > 1 ? "s" : "";
     if (difference->resource == ON_CLUSTER) {
       buffer_append_text(out, " on the cluster");
@@ -127,7 +129,7 @@ static void write_resources(struct buffer *out, const struct rights_difference *
       buffer_append_format(out, "%s%s%s%s ", joint, kind == PROBE_EXISTING ? "" : "future ", noun,
                            plural);
       write_names(out, &names, " and ");
-    } else if (*names.first[0] == '\0') {
+    } else if (has_any_future) {
       buffer_append_format(out, "%sfuture %ss", joint, noun);
     } else {
       buffer_append_format(out, "%sfuture %ss that begin with ", joint, noun);

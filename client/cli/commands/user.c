@@ -189,12 +189,6 @@ static int store_in_database(struct cli *cli, const struct user_record *user, bo
   return status;
 }
 
-static bool lacks_login(const struct pgcursus_session *session) {
-  const struct pgcursus_error *error = session ? pgcursus_session_error(session) : NULL;
-  return error && slice_equals_text(slice_of(error->code.data, error->code.length),
-                                    "authentication_required");
-}
-
 static int store_through_broker(struct cli *cli, const struct user_record *user, bool *is_new) {
   struct json_object *response;
   int status =
@@ -206,11 +200,6 @@ static int store_through_broker(struct cli *cli, const struct user_record *user,
                   &response);
   *is_new = api_flag(response, "is_new");
   json_object_put(response);
-  if (status == EXIT_REJECTED && lacks_login(cli->session)) {
-    cli_notice(
-        cli,
-        "to create the first user, add --database DSN for a member of pgcursus_owner, and omit -b");
-  }
   return status;
 }
 
@@ -276,6 +265,12 @@ static int add_user(struct cli *cli, const struct user_add *add, const char *pri
   return status;
 }
 
+static bool lacks_login(const struct pgcursus_session *session) {
+  const struct pgcursus_error *error = session ? pgcursus_session_error(session) : NULL;
+  return error && slice_equals_text(slice_of(error->code.data, error->code.length),
+                                    "authentication_required");
+}
+
 int cmd_user_add(struct cli *cli, int argc, char **argv) {
   struct user_add add = {0};
   const struct option_spec options[] = {
@@ -339,6 +334,11 @@ int cmd_user_add(struct cli *cli, int argc, char **argv) {
       API_FIELDS({"principal", argv[0]}, {"permissions", add.permissions}, {"kind", add.kind}),
       add.is_dry_run, &preview);
   if (status == EXIT_DONE && !add.is_dry_run) status = add_user(cli, &add, argv[0]);
+  if (status == EXIT_REJECTED && lacks_login(cli->session)) {
+    cli_notice(
+        cli,
+        "to create the first user, add --database DSN for a member of pgcursus_owner, and omit -b");
+  }
   return report_preview(cli, preview, add.is_dry_run, status);
 }
 

@@ -71,6 +71,26 @@ def test_a_user_is_created_changed_and_removed(secure, root):
     assert f'user "{name}" does not exist' in root.fail("user", "remove", name)
 
 
+def test_changes_of_rights_print_their_preview(secure, root):
+    def errors_of(*words):
+        status, _, errors = run(secure, *root.options, *words)
+        assert status == 0, errors
+        return errors
+
+    root.succeed("topic", "create", "pay")
+    clerk = root.add_user("clerk", "--permissions", "topic.read")
+    entry = ("--principal", "clerk", "--topic", "pay", "--operation", "write")
+    assert "the user lacks the permission topic.write" in root.succeed("acl", "create", *entry)
+    as_acl_user = ("user", "add", "clerk", "--keep-password", "--kind", "acl")
+    assert 'User "clerk" gains write and subscribe on topic "pay".' in errors_of(*as_acl_user, "--dry-run")
+    assert 'User "clerk" loses read' in errors_of("user", "remove", "clerk", "--dry-run")
+    assert 'User "clerk" loses read' in errors_of("user", "add", "clerk", "--keep-password", "--permissions", "")
+    clerk.fail("consume", "pay", "-e")
+    assert 'User "clerk" gains write and describe on topic "pay".' in errors_of(*as_acl_user)
+    assert "NO EFFECT" not in root.succeed("acl", "list", "--principal", "clerk")
+    assert 'User "clerk" loses write and describe on topic "pay".' in errors_of("acl", "delete", *entry)
+
+
 def test_the_first_user_needs_the_database(secure):
     status, out, errors = run(secure, "user", "add", "first")
     assert (status, out) == (1, "") and "to create the first user, add --database" in errors
@@ -83,6 +103,9 @@ def test_the_first_user_needs_the_database(secure):
         ("user add role:x", 1, 'invalid user name "role:x". Use 1 to 249 bytes'),
         ("user add x --permissions read", 1, "The permissions are admin, topic.read"),
         ("user add x --permissions admin --keep-password", 1, "so a password is required"),
+        ("user add x --kind other", 1, "The kinds are acl and permissions"),
+        ("user remove nobody --dry-run", 1, 'user "nobody" does not exist'),
+        ("quota set --principal role:app request_rate=1", 1, "quotas do not apply to database roles"),
         ("user add root --replace", 1, "defined in the setting sasl_users"),
         ("user remove root", 1, "defined in the setting sasl_users"),
         ("acl create --principal x --topic t --operation read,reed", 1, 'operation "reed": expected all, read,'),
@@ -124,7 +147,9 @@ def test_acls_take_effect_and_are_listed_and_deleted(root):
         "acl", "create", "--principal", "shop", "--topic", "shop-orders", "--operation", "all", "--deny"
     )
     shop.fail("consume", "shop-orders", "-e")
-    assert root.rows("acl", "delete", "--topic", "shop-orders") == [denial]
+    assert root.rows("acl", "delete", "--topic", "shop-orders") == [
+        {name: denial[name] for name in denial if name != "problem"}
+    ]
     assert len(root.rows("acl", "delete", "--principal", "shop", "--dry-run")) == 3
     shop.succeed("consume", "shop-orders", "-e")
     assert len(root.rows("acl", "delete", "--principal", "User:shop")) == 3

@@ -106,11 +106,12 @@ def test_a_first_acl_entry_names_who_loses_access_and_can_keep_it(database, star
         sql(database, f"SELECT pgcursus.create_topic('{topic}')")
         sql(database, f"SELECT pgcursus.publish_now('{topic}', key => NULL, payload => 'secret')")
     create = ("acl", "create", "--principal", "billing", "--operation", "read", "--topic")
-    assert "User:ANONYMOUS would lose all access to closed" in succeed(broker, *create, "closed", "--dry-run")
+    loss = "A client without a login loses write, read"
+    assert loss in succeed(broker, *create, "closed", "--dry-run")
     assert "secret" in succeed(broker, "consume", "closed", "-e")
-    assert "User:ANONYMOUS has lost all access to closed" in succeed(broker, *create, "closed")
+    assert loss in succeed(broker, *create, "closed")
     assert "secret" not in fail(broker, "consume", "closed", "-e")
-    assert "lost" not in succeed(broker, *create, "kept", "--keep-access")
+    assert "loses" not in succeed(broker, *create, "kept", "--keep-access")
     assert "secret" in succeed(broker, "consume", "kept", "-e")
 
 

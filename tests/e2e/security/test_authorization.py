@@ -193,6 +193,7 @@ def test_deleting_a_group_needs_delete_in_every_protocol(root, worker, new_name)
     name = new_name()
     assert (root.create(name), root.commit(name, name)) == (0, 0)
     root.grant("worker", "read", "group", name)
+    root.grant("other", "read", "group", name)  # this closes the group to the worker
     assert worker.kafka.call("delete_groups", 1, groups_names=[name])["results"][0]["error_code"] == GROUP_DENIED
     assert worker.http("DELETE", f"/api/v1/groups/{name}") == 403
     with pytest.raises(srwv_wire.Rejected):

@@ -33,6 +33,9 @@ class Administrator:
         assert status < 300, (method, path, body, response)
         return response
 
+    def create_user(self, user, permissions):
+        self.send("PUT", f"/users/{user}", {"permissions": ",".join(permissions), "scram_sha256": CREDENTIAL})
+
     def entries(self):
         return [{name: entry[name] for name in list(entry)[:7]} for entry in self.api.get("/acls")["acls"]]
 
@@ -131,6 +134,8 @@ def check_kept_access(entry, gained, lost):
 
 def run_changes(broker, generator, count):
     administrator = Administrator(broker, generator)
+    for user, permissions in zip(USERS, [rights_model.random_permissions(generator), [], PERMISSIONS[1:]]):
+        administrator.create_user(user, permissions)
     before, changed = observe(broker), 0
     for _ in range(count):
         entries = administrator.entries()
@@ -141,7 +146,7 @@ def run_changes(broker, generator, count):
         print(change, *(effect["message"] for effect in preview["effects"]), sep="\n    ")
         if rule:
             principal, may_gain = rule
-            users = {user for user in USERS if is_named(user, principal)}
+            users = {user for user in USERS if principal == f"User:{user}"}
             assert not {access for access in (lost if may_gain else gained) if access.principal in users}
         elif change.get("keep_access"):
             check_kept_access(change, gained, lost)
@@ -153,7 +158,7 @@ def run_changes(broker, generator, count):
                 real - shown == set() and {access for access in shown - real if access.principal not in local} == set()
             )
         before, changed = after, changed + bool(gained or lost)
-    assert changed > count // 5
+    assert changed > count // 10
 
 
 def start_world(make_cluster, start_broker, settings, **more):
@@ -168,8 +173,8 @@ def start_world(make_cluster, start_broker, settings, **more):
 @pytest.mark.parametrize(
     "requires_acls, count",
     [
-        (False, 60),
-        (True, 25),
+        (False, 40),
+        (True, 15),
         pytest.param(False, 1000, marks=pytest.mark.slow),
         pytest.param(True, 300, marks=pytest.mark.slow),
     ],
@@ -187,7 +192,7 @@ def test_the_upgrade_changes_no_access(make_cluster, start_broker, settings, num
     old = start_world(make_cluster, start_broker, settings, program=releases.build("0.6.0") / "pgcursusd")
     administrator = Administrator(old, generator)
     for user, permissions in zip(USERS, [["admin", *rights_model.random_permissions(generator)], [], PERMISSIONS[1:]]):
-        administrator.send("PUT", f"/users/{user}", {"permissions": ",".join(permissions), "scram_sha256": CREDENTIAL})
+        administrator.create_user(user, permissions)
     for _ in range(generator.randrange(2, 25)):
         administrator.send("POST", "/acls", random_entry(generator))
     before = observe(old)

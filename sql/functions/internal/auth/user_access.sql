@@ -28,7 +28,7 @@ DECLARE
   _is_permitted  CONSTANT boolean := _permissions && ARRAY[_needed, '*'];
   _is_closed     CONSTANT boolean := EXISTS (  -- as struct acl_findings in broker/auth/acls.h
     SELECT FROM unnest(_entries) e
-     WHERE _user IS NULL OR e.permission = 'deny' OR e.is_legacy OR e.principal NOT IN ('User:*', 'User:' || _user));
+     WHERE _user IS NULL OR e.permission = 'deny' OR e.is_legacy OR e.principal <> 'User:' || _user);
   _entries_allow CONSTANT boolean := entries_allow(
     ARRAY(SELECT e FROM unnest(_entries) e WHERE NOT (_is_admin AND e.is_legacy AND e.permission = 'allow')), _operation,
     _user => coalesce(_user, 'ANONYMOUS'), _address => _address);

@@ -71,7 +71,8 @@ DECLARE
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.add_acl_entry');
   PERFORM check_acl_entry_can_match(resource_type, resource_name, principal, host);
-  _probes := rights_probes(ARRAY[ROW(resource_type, coalesce(resource_name, ''), pattern_type, principal, host, operation, permission, false)::acl_entries]);
+  _probes := open_probes(rights_probes(ARRAY[
+    ROW(resource_type, coalesce(resource_name, ''), pattern_type, principal, host, operation, permission, false)::acl_entries]));
   _before := ARRAY(SELECT h.probe || ' ' || h.holder FROM access_holders(_probes) h);
   BEGIN
     _is_new := add_acl_entries(
@@ -187,7 +188,22 @@ BEGIN
 END
 $$;
 
--- access_holders (private): returns who may read or write the resources of each probe, such as `User:shop (write)`.
+-- open_probes (private): keeps the probes that an entry can still close to a principal.
+--
+-- Returns:   elements of the result of rights_probes(). One whose entries all name one principal has that as only_for.
+-- Tables:    acl_entries (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.open_probes(_probes jsonb)
+RETURNS jsonb
+LANGUAGE sql STABLE
+AS $$
+  SELECT jsonb_agg(p.probe || jsonb_build_object('only_for', e.principal))
+    FROM jsonb_array_elements(_probes) AS p (probe),
+         LATERAL (SELECT min(a.principal) AS principal
+                    FROM pgcursus_internal.matching_acl_entries(p.probe ->> 'acl_type', p.probe ->> 'acl_name') a
+                  HAVING count(DISTINCT a.principal) <= 1) e
+$$;
+
+-- access_holders (private): returns who may read or write the resources of open_probes(), such as `User:shop (write)`.
 --
 -- Tables:    users, cluster_settings (read), and as role_access() and user_is_allowed().
 --
@@ -206,10 +222,11 @@ BEGIN
     FROM jsonb_array_elements(_probes) WITH ORDINALITY AS p (probe, n)
     JOIN (VALUES ('topic', 'read'), ('topic', 'write'), ('group', 'read'), ('transactional_id', 'write')) AS o (type, operation)
       ON o.type = p.probe ->> 'resource'
-   CROSS JOIN (SELECT s.principal::text, s.permissions || s.kind FROM users s
+   CROSS JOIN (SELECT s.principal::text, s.permissions || s.kind FROM users s WHERE s.permissions <> '{}'
                 UNION ALL
                SELECT NULL, NULL FROM cluster_settings s WHERE NOT s.requires_authentication) u (name, permissions)
-   WHERE user_is_allowed(u.name, u.permissions, NULL, o.type, p.probe ->> 'name', o.operation);
+   WHERE CASE WHEN coalesce(p.probe ->> 'only_for' = 'User:' || u.name, true)
+              THEN user_is_allowed(u.name, u.permissions, NULL, o.type, p.probe ->> 'name', o.operation) END;
 END
 $$;
 

@@ -85,8 +85,8 @@ $$;
 --
 -- Arguments: _changed  the entries that are added or deleted; NULL: all resources.
 -- Returns:   resource  as in broker/auth/operations.c; stands_for  existing, future_name or future_prefix; names, in bytewise order;
---            name  the one to ask about; topics, with name, auth_policy, read_acl and write_acl: a topic itself and then the source
---            of its dead letters, a subject's topic, or the topics of a group.
+--            name  the one to ask about, which entries know as acl_type and acl_name; topics, with name, auth_policy, read_acl and
+--            write_acl: a topic itself and then the source of its dead letters, a subject's topic, or the topics of a group.
 -- Tables:    acl_entries, topic_definitions, kv_buckets, object_stores, subject_versions, group_definitions, transaction_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.rights_probes(_changed pgcursus_internal.acl_entries[])
 RETURNS jsonb
@@ -148,11 +148,11 @@ BEGIN
                       WHERE longest_acl_pattern(_changed_patterns, 'topic', t.name) IS NOT NULL)
     )
     SELECT jsonb_agg(jsonb_build_object('resource', p.resource, 'stands_for', p.stands_for, 'names', p.names, 'name', p.asked,
-                                        'topics', p.topics) ORDER BY p.ordinal, p.asked)
-      FROM (SELECT a.ordinal, a.resource, a.stands_for, array_agg(a.name ORDER BY a.name) AS names, min(a.asked) AS asked,
+                                        'acl_type', p.type, 'acl_name', p.prefix || p.asked, 'topics', p.topics) ORDER BY p.ordinal, p.asked)
+      FROM (SELECT a.ordinal, a.type, a.prefix, a.resource, a.stands_for, array_agg(a.name ORDER BY a.name) AS names, min(a.asked) AS asked,
                    (array_agg(a.topics ORDER BY a.name))[1] AS topics
               FROM affected a
-             GROUP BY a.ordinal, a.resource, a.stands_for, longest_acl_pattern(_patterns, a.type, a.prefix || a.asked),
+             GROUP BY a.ordinal, a.type, a.prefix, a.resource, a.stands_for, longest_acl_pattern(_patterns, a.type, a.prefix || a.asked),
                       CASE a.resource WHEN 'subject' THEN longest_acl_pattern(_patterns, 'topic', a.topic_names[1]) END,
                       a.resource = 'subject' AND a.topic_names[1] IS NULL,
                       ARRAY(SELECT (t.topic - 'name') || jsonb_build_object('pattern', longest_acl_pattern(_patterns, 'topic', t.topic ->> 'name'))
