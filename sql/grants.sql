@@ -254,6 +254,7 @@ WITH administrative (names) AS (VALUES ('
 
 -- The console. The broker authorizes the client.
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.topic_change_effects, pgcursus_internal.alter_topic_as_shown,
   pgcursus_internal.show_topic, pgcursus_internal.show_records, pgcursus_internal.choose_page_rows, pgcursus_internal.show_groups, pgcursus_internal.show_group, pgcursus_internal.show_server,
   pgcursus_internal.show_blockers, pgcursus_internal.topic_ages, pgcursus_internal.save_topic, pgcursus_internal.reset_group_offsets,
   pgcursus_internal.begin_console_session, pgcursus_internal.console_session_exists, pgcursus_internal.end_console_session

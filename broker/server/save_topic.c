@@ -28,7 +28,7 @@ static struct db_value object_or_empty(struct slice object) {
   return db_text(object.data ? object : slice_text("{}"));
 }
 
-static struct db_value defaults_of(struct request *request, const struct topic_change *change) {
+struct db_value save_topic_defaults(struct request *request, const struct topic_change *change) {
   const struct config *config = request->config;
   return db_text(slice_text(
       arena_format(&request->arena,
@@ -57,7 +57,7 @@ void save_topic(struct request *request, const struct topic_change *change,
                           db_number_if(change->partitions > 0, change->partitions),
                           db_number_if(change->replication_factor > 0, change->replication_factor),
                           object_or_empty(change->settings), object_or_empty(change->configs),
-                          defaults_of(request, change), db_text(change->assignments),
+                          save_topic_defaults(request, change), db_text(change->assignments),
                           db_number(change->keeps_unknown), db_number(change->validate_only),
                           db_number(change->force), db_number(change->needs_copies)),
                 on_done);
@@ -67,7 +67,7 @@ void add_partitions(struct request *request, const struct topic_change *change,
                     request_callback on_done) {
   request_query(request, &topic_add_partitions,
                 DB_VALUES(db_text(change->name), db_number(change->partitions),
-                          db_number(change->validate_only), defaults_of(request, change),
+                          db_number(change->validate_only), save_topic_defaults(request, change),
                           db_text(change->assignments), db_number(change->forces_unless_mirrored)),
                 on_done);
 }

@@ -40,6 +40,9 @@ struct topic_change {
 void save_topic(struct request *request, const struct topic_change *change,
                 request_callback on_done);
 
+/* The argument _defaults of the SQL function, in the request's arena. */
+struct db_value save_topic_defaults(struct request *request, const struct topic_change *change);
+
 /* Raises the partition count to `change->partitions` (KIP-195). Its assignments, if any, cover the
  * new partitions. */
 void add_partitions(struct request *request, const struct topic_change *change,

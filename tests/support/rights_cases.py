@@ -413,6 +413,7 @@ console("POST /topics", dict(topic=NEW_TOPIC, auth_policy="deny_write"), operati
 console("PATCH /topics/{topic}", dict(retention_ms=86400000))
 console("PATCH /topics/{topic}", dict(partitions=2), operation="add_partitions", also=["alter_topic_configs"])
 console("PATCH /topics/{topic}", dict(auth_policy="deny_write"), operation="set_topic_policy")
+console("POST /topics/{topic}/effects/alter", dict(retention_ms=86400000))
 console("POST /topics/{topic}/truncate", dict(expected_revision=1))
 console("POST /topics/{topic}/trim", dict(partition=0, before=1))
 console("POST /topics/{topic}/erase", dict(partition=0, offsets="0"))

@@ -336,14 +336,31 @@ static bool authorize_settings(struct api_call *call, bool is_new) {
   return true;
 }
 
+static CONTROL_STATEMENT(
+    alter_topic_as_shown,
+    .base.sql =
+        "SELECT pgcursus_internal.alter_topic_as_shown($1, $2::jsonb, $3::jsonb, $4, "
+        "$5, $6)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_TEXT, DB_INT8},
+    .audit = {"alter_topic", "topic", 1});
+
 /* Passes the body, without the topic name, to save_topic() as its settings. */
-static void save(struct api_call *call, enum topic_mode mode, bool force) {
+static void save(struct api_call *call, enum topic_mode mode, bool force, struct slice shown) {
   if (!authorize_settings(call, mode != TOPIC_ALTER)) return;
   if (call->body) json_object_object_del(call->body, "topic");
   struct slice settings = slice_text(call->body ? json_object_to_json_string(call->body) : "{}");
   const struct topic_change change = {
       .name = api_text(call, "topic"), .mode = mode, .settings = settings, .force = force};
-  save_topic(&call->request, &change, on_topic_changed);
+  if (shown.data == nullptr) {
+    save_topic(&call->request, &change, on_topic_changed);
+    return;
+  }
+  int64_t as_of = api_number(call, "as_of");
+  request_query(&call->request, &alter_topic_as_shown,
+                DB_VALUES(db_text(change.name), db_text(settings),
+                          save_topic_defaults(&call->request, &change), db_number(force),
+                          db_text(shown), db_number_if(as_of > 0, as_of)),
+                on_topic_changed);
 }
 
 void api_create_topic(struct api_call *call) {
@@ -353,12 +370,19 @@ void api_create_topic(struct api_call *call) {
   /* The result of a comparison reveals the topic's configs. */
   bool may_exist = api_number(call, "may_exist") && access_shows_configs(&call->request, *name);
   if (call->body) json_object_object_del(call->body, "may_exist");
-  save(call, may_exist ? TOPIC_ENSURE : TOPIC_CREATE, false);
+  save(call, may_exist ? TOPIC_ENSURE : TOPIC_CREATE, false, slice_of(nullptr, 0));
 }
 
 void api_change_topic(struct api_call *call) {
-  if (call->body) json_object_object_del(call->body, "force");
-  save(call, TOPIC_ALTER, api_number(call, "force"));
+  struct slice shown = api_text(call, "shown");
+  /* Copy it, because the JSON member that owns it is deleted. */
+  if (shown.data) shown = slice_text(arena_copy_text(&call->request.arena, shown));
+  if (call->body) {
+    json_object_object_del(call->body, "force");
+    json_object_object_del(call->body, "shown");
+    json_object_object_del(call->body, "as_of");
+  }
+  save(call, TOPIC_ALTER, api_number(call, "force"), shown);
 }
 
 void api_delete_topic(struct api_call *call) {

@@ -95,7 +95,12 @@ static const struct api_route api_routes[] = {
       OPTIONAL("force",
                "Required to add partitions or change the partitioner of a compacted topic that "
                "has records",
-               .type = DB_BOOL, .has_default = true)},
+               .type = DB_BOOL, .has_default = true),
+      OPTIONAL("shown",
+               "The `effects` from `POST /topics/{topic}/effects/alter`. The request fails with "
+               "`effects_changed` if it would delete more"),
+      OPTIONAL("as_of", "From the same response, so that records that have aged since do not count",
+               .type = DB_INT8, .maximum = INT64_MAX, .has_default = true)},
      .has_open_body = true,
      .handle = api_change_topic},
     {"DELETE",
@@ -201,10 +206,10 @@ static const struct api_route api_routes[] = {
 
 static const struct api_route *const tables[] = {
     api_routes, /* sessions, the overview and topics */
-    topic_detail_routes, remote_routes,  group_routes,  queue_routes,
-    schedule_routes,     check_routes,   schema_routes, bucket_routes,
-    connector_routes,    user_routes,    acl_routes,    quota_routes,
-    effect_routes,       erasure_routes, right_routes,  NULL,
+    topic_detail_routes, remote_routes, group_routes,  queue_routes,     schedule_routes,
+    check_routes,        schema_routes, bucket_routes, connector_routes, user_routes,
+    acl_routes,          quota_routes,  effect_routes, erasure_routes,   right_routes,
+    topic_effect_routes, NULL,
 };
 
 const struct api management_api = {.path = API_PATH,

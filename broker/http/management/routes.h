@@ -19,6 +19,7 @@ extern const struct api_route schedule_routes[];     /* api_schedules.c */
 extern const struct api_route bucket_routes[];       /* api_buckets.c */
 extern const struct api_route connector_routes[];    /* api_connectors.c */
 extern const struct api_route topic_detail_routes[]; /* api_topic_details.c */
+extern const struct api_route topic_effect_routes[]; /* api_topic_effects.c */
 extern const struct api_route remote_routes[];       /* api_remote.c */
 extern const struct api_route schema_routes[];       /* api_schemas.c */
 extern const struct api_route user_routes[];         /* api_users.c */

@@ -18,7 +18,7 @@ struct topic_fields {
   const char *min_in_sync_replicas, *cleanup_policy, *partitioner;
   int64_t retention_hours, retention_bytes; /* or NOT_GIVEN */
   const char *auth_policy, *read_acl, *write_acl;
-  bool is_forced; /* only for alter */
+  bool is_forced, is_dry; /* only for alter */
 };
 
 #define NOT_GIVEN INT64_MIN
@@ -118,7 +118,8 @@ static struct json_object *convert_options(const char *topic, const struct topic
 static int add_configs(struct json_object *settings, int count, char **words) {
   for (int i = 0; i < count; i++) {
     char *value = words[i], *name = strsep(&value, "=");
-    if (!value || strcmp(name, "topic") == 0 || strcmp(name, "force") == 0) {
+    if (!value || strcmp(name, "topic") == 0 || strcmp(name, "force") == 0 ||
+        strcmp(name, "shown") == 0 || strcmp(name, "as_of") == 0) {
       return cli_error("invalid config \"%s\": expected CONFIG=VALUE, such as retention.ms=60000",
                        name);
     }
@@ -169,13 +170,18 @@ static int create_topic(struct cli *cli, const char *topic, struct json_object *
 }
 
 static int alter_topic(struct cli *cli, const char *topic, struct json_object *settings,
-                       bool is_forced) {
+                       const struct topic_fields *values) {
   if (json_object_object_length(settings) == 1) {
     return cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
   }
-  if (is_forced) json_object_object_add(settings, "force", json_object_new_boolean(true));
+  int status = effects_show(cli, "POST /topics/{topic}/effects/alter", json_object_get(settings),
+                            values->is_dry);
+  if (status != EXIT_DONE || values->is_dry) return status;
+  /* The request has moved the name into its path. */
+  json_object_object_add(settings, "topic", json_object_new_string(topic));
+  if (values->is_forced) json_object_object_add(settings, "force", json_object_new_boolean(true));
   struct json_object *response;
-  int status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), &response);
+  status = api_request(cli, "PATCH /topics/{topic}", json_object_get(settings), &response);
   print_warning(response);
   json_object_put(response);
   return status == EXIT_DONE ? print_saved(cli, topic, false, "updated") : status;
@@ -188,7 +194,7 @@ static int save_topic(struct cli *cli, bool is_new, const struct topic_fields *v
   int status = add_configs(settings, count - 1, words + 1);
   if (status == EXIT_DONE) {
     status = is_new ? create_topic(cli, words[0], settings)
-                    : alter_topic(cli, words[0], settings, values->is_forced);
+                    : alter_topic(cli, words[0], settings, values);
   }
   json_object_put(settings);
   return status;
@@ -219,24 +225,27 @@ int cmd_topic_create(struct cli *cli, int argc, char **argv) {
 
 int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
   struct topic_fields values;
-  struct option_spec options[TOPIC_OPTIONS + 1] = {
+  struct option_spec options[TOPIC_OPTIONS + 2] = {
       [TOPIC_OPTIONS] = {0, "force", NULL, OPTION_FLAG, &values.is_forced, 0, 0,
                          "Add partitions or change the partitioner although the topic is compacted "
                          "and has records. "
-                         "Compaction never removes the old values of the keys that move."}};
+                         "Compaction never removes the old values of the keys that move."},
+      {'n', "dry-run", NULL, OPTION_FLAG, &values.is_dry, 0, 0,
+       "Show how many records would be deleted, without changing anything."}};
   list_topic_options(&values, options);
   struct option_usage usage = {
       .command = "topic alter",
       .synopsis = "TOPIC [CONFIG=VALUE ...] [options]",
       .description =
           "Changes the given configs and options of an existing topic and keeps the others. An "
-          "empty value restores a config's default.",
+          "empty value restores a config's default. Says how many records a shorter retention or "
+          "compaction deletes.",
       .examples =
           "  pgcursus topic alter orders --retention-hours 24\n"
           "  pgcursus topic alter orders retention.ms=600000 compression.type=\n"
           "  pgcursus topic alter orders --min-in-sync-replicas default\n",
       .options = options,
-      .option_count = TOPIC_OPTIONS + 1,
+      .option_count = TOPIC_OPTIONS + 2,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;

@@ -45,6 +45,20 @@ def queue(broker, topic, new_name):
     return name
 
 
+def test_altering_a_topic_says_how_many_records_it_deletes(broker, topic):
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'v') FROM generate_series(1, 3)")
+    policy = f"SELECT cleanup_policy FROM pgcursus.topics WHERE topic = '{topic}'"
+    command = "topic", "alter", topic, "cleanup.policy=compact"
+    assert "loses up to 2 records to compaction" in succeed(broker, *command, "--dry-run")
+    for shown, status in ([], 409), ("nonsense", 400), ([{"count": "x"}], 400):
+        body = {"cleanup.policy": "compact", "shown": shown}
+        response = Api(broker).request("PATCH", f"/api/v1/topics/{topic}", body)
+        assert response[0] == status, response
+    assert sql(broker.dsn, policy) == [["delete"]]
+    assert "loses up to 2 records to compaction" in succeed(broker, *command)
+    assert sql(broker.dsn, policy) == [["compact"]]
+
+
 @pytest.mark.parametrize("command", ["delete", "truncate"])
 def test_removing_a_topic_names_its_jobs_and_schedules(broker, topic, queue, command):
     sql(broker.dsn, f"SELECT pgcursus.schedule('{queue}', '{topic}', '0 0 1 1 *', payload => 'x')")

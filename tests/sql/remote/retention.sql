@@ -25,6 +25,9 @@ SELECT is((SELECT (t.bytes, t.remote_bytes, t.records_upper_bound)::text FROM to
 SELECT pg_temp.retain(), pg_temp.finish_offload(pg_temp.begin_transfer()), pg_temp.fail_upload(pg_temp.begin_transfer()) \g /dev/null
 SELECT pg_temp.alter('size', '{"retention.bytes": 501}'), pg_temp.tier() \g /dev/null
 SELECT is(pg_temp.tiers('size'), '0 8 10 11', 'failed_uploads_and_records_in_both_tiers_do_not_count_twice');
+SELECT is((SELECT array_agg(p.effects -> 0 ->> 'count')
+             FROM unnest(ARRAY['{"retention.bytes": 400}', '{"remote.storage.enable": false, "remote.log.delete.on.disable": true}']::jsonb[]) s,
+                  topic_change_effects('size', s, NULL, NULL) p), '{4,8}', 'a_preview_counts_the_offloaded_records');
 SELECT pg_temp.alter('size', '{"retention.bytes": 400}'), pg_temp.tier() \g /dev/null
 SELECT is(pg_temp.states('size'), '0-2:retired 2-4:retired 4-6:stored 6-8:stored 8-10:retired 8-10:stored',
           'retention_bytes_retires_the_oldest_objects');

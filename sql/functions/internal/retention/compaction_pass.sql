@@ -56,11 +56,7 @@ DECLARE
   _segment     log_segments := segment_at(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset);
   _end         bigint := least(_segment.end_offset, _cleaner.pass_end);
   _to          bigint := coalesce(chunk_end(_cleaner.log_id, _cleaner.partition, _cleaner.pass_offset, _end, compaction_chunk_records()), _end);
-  _last        bigint := (SELECT b.base_offset + coalesce(b.offset_deltas[b.record_count], b.record_count - 1)
-                            FROM record_batches b
-                           WHERE b.log_id = _cleaner.log_id AND b.partition = _cleaner.partition
-                           ORDER BY b.base_offset DESC
-                           LIMIT 1);
+  _last        bigint := last_record_offset(_cleaner.log_id, _cleaner.partition);
   _empty_bases bigint[] := ARRAY[]::bigint[];
   _freed       bigint;
   _batch       record;
@@ -98,10 +94,8 @@ BEGIN
                   min(r.deleted_at) FILTER (WHERE r.is_newest AND r.is_last) AS last_deleted_at
              FROM (SELECT e.byte_count, k.record_key, k.deleted_at, k.record_offset = o.record_offset AS is_newest,
                           o.record_offset = _last AS is_last,
-                          coalesce(e.key IS NOT NULL AND o.record_offset <> _last
-                                   AND (k.record_offset > o.record_offset
-                                        OR x.state IN ('prepare_abort', 'aborted')
-                                        OR (k.record_offset = o.record_offset AND k.deleted_at < _before)), false) AS is_removed
+                          is_obsolete(e.key, o.record_offset, _last => _last, _transaction_state => x.state, _newest => k.record_offset,
+                                      _is_due_tombstone => k.deleted_at < _before) AS is_removed
                      FROM (SELECT unnest(record_sizes(b)), unnest(b.keys), unnest(b.offset_deltas), generate_series(1, b.record_count))
                           AS e (byte_count, key, offset_delta, n)
                     CROSS JOIN LATERAL (SELECT b.base_offset + coalesce(e.offset_delta, e.n - 1) AS record_offset) o
@@ -154,6 +148,36 @@ BEGIN
     cleaner.deleted_since := cleaner.pass_deleted_since;
     cleaner.pass_deleted_since := NULL;
   END IF;
+END
+$$;
+
+-- is_obsolete: whether compaction removes a record.
+--
+-- Arguments: _key, _offset, _transaction_state  of the record; _last  from last_record_offset();
+--            _newest  the offset of the newest record of its key, or NULL;
+--            _is_due_tombstone  that record is a tombstone, and has stayed for delete.retention.ms.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_obsolete(
+  _key bytea, _offset bigint, _last bigint, _transaction_state text, _newest bigint, _is_due_tombstone boolean)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT (_key IS NOT NULL AND _offset <> _last
+          AND (_newest > _offset OR _transaction_state IN ('prepare_abort', 'aborted') OR (_newest = _offset AND _is_due_tombstone))) IS TRUE
+$$;
+
+-- last_record_offset: the offset of a partition's last record or marker, which compaction keeps; NULL if it has no row.
+--
+-- Tables:    record_batches (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.last_record_offset(_log_id bigint, _partition int)
+RETURNS bigint
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN (SELECT b.base_offset + coalesce(b.offset_deltas[b.record_count], b.record_count - 1)
+            FROM record_batches b
+           WHERE b.log_id = _log_id AND b.partition = _partition
+           ORDER BY b.base_offset DESC
+           LIMIT 1);
 END
 $$;
 

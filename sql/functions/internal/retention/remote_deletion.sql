@@ -22,7 +22,7 @@
 -- Arguments: _topic; _cleaner  from lock_cleaner_state(); _hours, _bytes  as retention_rules().
 -- Returns:   true if no offloaded record is left, so that the limits apply to the local segments next.
 -- Errors:    none.
--- Tables:    partition_states, remote_objects (read), and as set_log_start().
+-- Tables:    partition_states (read), and as expired_objects_end() and set_log_start().
 --
 -- A topic that is no longer tiered loses all its objects (KIP-950). A record that is in both tiers counts once.
 CREATE OR REPLACE FUNCTION pgcursus_internal.retire_objects(
@@ -32,10 +32,8 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _state  partition_states;
-  _size   bigint;
-  _start  bigint;
-  _object record;
+  _state partition_states;
+  _start bigint;
 BEGIN
   SELECT p.* INTO _state FROM partition_states p WHERE p.log_id = _cleaner.log_id AND p.partition = _cleaner.partition;
   IF _state.remote_end_offset IS NOT NULL AND NOT _topic.is_tiered THEN
@@ -44,23 +42,46 @@ BEGIN
   ELSIF _state.remote_start_offset IS NULL THEN
     RETURN true;
   END IF;
-  _size := _state.offloaded_bytes + _cleaner.closed_bytes + _cleaner.active_bytes;
-  FOR _object IN
-    SELECT o.end_offset, o.byte_count, o.segment_time, r.*
-      FROM remote_objects o, retention_rules(_topic, _hours, _bytes) r
-     WHERE o.log_id = _state.log_id AND o.partition = _state.partition AND o.state = 'stored'
-       AND o.end_offset > _state.remote_start_offset AND o.end_offset <= _state.earliest_offset
-     ORDER BY o.end_offset
-     LIMIT 1000
-  LOOP
-    _size := _size - _object.byte_count;
-    EXIT WHEN (_object.segment_time + _object.period < clock_timestamp() OR _size >= _object.size_limit) IS NOT TRUE;
-    _start := _object.end_offset;
-  END LOOP;
+  SELECT expired_objects_end(_state, _cleaner.closed_bytes + _cleaner.active_bytes, r.period, r.size_limit, clock_timestamp(),
+                             _max_count => 1000)
+    INTO _start
+    FROM retention_rules(_topic, _hours, _bytes) r;
   IF _start IS NOT NULL THEN
     PERFORM set_log_start(_state.log_id, _state.partition, _start, _state.earliest_offset);
   END IF;
   RETURN _start IS NOT DISTINCT FROM _state.earliest_offset;
+END
+$$;
+
+-- expired_objects_end: finds the oldest offloaded objects of a partition that exceed retention limits.
+--
+-- Arguments: _state  of the partition; _local_size  of its local records; the rest as expired_segments_end().
+-- Returns:   where they end; NULL if there are none.
+-- Errors:    none.
+-- Tables:    remote_objects (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.expired_objects_end(
+  _state pgcursus_internal.partition_states, _local_size bigint, _period interval, _size_limit bigint, _now timestamptz, _max_count int)
+RETURNS bigint
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _size   bigint := _state.offloaded_bytes + _local_size;
+  _end    bigint;
+  _object record;
+BEGIN
+  FOR _object IN
+    SELECT o.end_offset, o.byte_count, o.segment_time
+      FROM remote_objects o
+     WHERE o.log_id = _state.log_id AND o.partition = _state.partition AND o.state = 'stored'
+       AND o.end_offset > _state.remote_start_offset AND o.end_offset <= _state.earliest_offset
+     ORDER BY o.end_offset
+     LIMIT _max_count
+  LOOP
+    _size := _size - _object.byte_count;
+    EXIT WHEN NOT exceeds_retention(_object.segment_time, _size, _period, _size_limit, _now);
+    _end := _object.end_offset;
+  END LOOP;
+  RETURN _end;
 END
 $$;
 

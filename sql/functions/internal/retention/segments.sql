@@ -459,7 +459,7 @@ BEGIN
 END
 $$;
 
--- timestamp_lead (private): how many milliseconds the greatest record timestamp of a row is ahead of its append time.
+-- timestamp_lead: how many milliseconds the greatest record timestamp of a row is ahead of its append time.
 --
 -- Arguments: _topic; the others are the columns of record_batches.
 -- Returns:   the lead, which is negative for older timestamps; NULL if the records have no timestamps.

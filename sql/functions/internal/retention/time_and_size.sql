@@ -178,6 +178,57 @@ AS $$
    WHERE _topic.cleanup_policy LIKE 'delete%'
 $$;
 
+-- exceeds_retention: whether the oldest records of a partition are beyond its limits.
+--
+-- Arguments: _time  from which their age counts; _size_without  the partition's size without them;
+--            _period, _size_limit  as retention_rules().
+CREATE OR REPLACE FUNCTION pgcursus_internal.exceeds_retention(
+  _time timestamptz, _size_without bigint, _period interval, _size_limit bigint, _now timestamptz)
+RETURNS boolean
+LANGUAGE sql STABLE
+AS $$
+  SELECT (_time + _period < _now OR _size_without >= _size_limit) IS TRUE
+$$;
+
+-- expired_segments_end: finds the oldest closed segments of a partition that exceed retention limits.
+--
+-- Arguments: _earliest  the local log start offset; _bound  no segment may end after it; _size  of the local records;
+--            _period, _size_limit  as retention_rules(); _max_count  of the segments to examine; NULL: all.
+-- Returns:   end_offset  where they end; _earliest if there are none; size  that remains without them;
+--            kept  the next segment, or NULL; more  later segments were not examined.
+-- Errors:    none.
+-- Tables:    log_segments (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.expired_segments_end(
+  _log_id bigint, _partition int, _earliest bigint, _bound bigint, _size bigint, _period interval, _size_limit bigint,
+  _now timestamptz, _max_count int, OUT end_offset bigint, OUT size bigint, OUT kept pgcursus_internal.log_segments, OUT more boolean)
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _count   int := 0;
+  _segment log_segments;
+BEGIN
+  end_offset := _earliest;
+  size := _size;
+  FOR _segment IN
+    SELECT s.*
+      FROM log_segments s
+     WHERE s.log_id = _log_id AND s.partition = _partition AND s.base_offset >= _earliest
+     ORDER BY s.base_offset
+     LIMIT _max_count
+  LOOP
+    IF _segment.end_offset > _bound
+       OR NOT exceeds_retention(segment_time(_segment, _now), size - _segment.byte_count, _period, _size_limit, _now) THEN
+      kept := _segment;
+      EXIT;
+    END IF;
+    _count := _count + 1;
+    end_offset := _segment.end_offset;
+    size := size - _segment.byte_count;
+  END LOOP;
+  more := (_count = _max_count) IS TRUE;
+END
+$$;
+
 -- active_expiry: when retention closes the active segment of a partition in order to remove it.
 --
 -- Arguments: _cleaner  the partition's cleaner state; the other arguments are the columns of retention_rules().
@@ -370,8 +421,12 @@ BEGIN
     IF _is_measured AND active_expiry(cleaner, _rules.period, _rules.size_limit) < clock_timestamp() THEN
       cleaner := close_segment(cleaner);
     END IF;
-    _expired := expired_segments_end(cleaner, _earliest, cleanable_end(cleaner.log_id, cleaner.partition), _rules.period,
-                                     _rules.size_limit, _examines_all => _keeps_letters);
+    -- The first segments of a dead-letter topic may stay, so all others matter too.
+    _expired := expired_segments_end(
+      cleaner.log_id, cleaner.partition, _earliest, _bound => cleanable_end(cleaner.log_id, cleaner.partition),
+      _size => cleaner.closed_bytes + cleaner.active_bytes, _period => _rules.period, _size_limit => _rules.size_limit,
+      _now => clock_timestamp(), _max_count => CASE WHEN NOT _keeps_letters THEN 200 END);
+    PERFORM record_clock_step(_expired.kept);
     IF _expired.end_offset > _earliest THEN
       _hold := hold_for_queues(cleaner.log_id, cleaner.partition, 'retention', _expired.end_offset, _expired.more);
       more := _hold.more OR (_expired.more AND _hold.settled_end = _expired.end_offset);
@@ -389,45 +444,5 @@ BEGIN
   END IF;
   PERFORM end_queue_holds(cleaner.log_id, cleaner.partition, 'retention');
   PERFORM end_queue_holds(cleaner.log_id, cleaner.partition, 'dead letters') WHERE _topic.dead_letters_of IS NOT NULL;
-END
-$$;
-
--- expired_segments_end (private): finds the oldest segments of a partition that exceed retention limits.
---
--- Arguments: _cleaner  from lock_cleaner_state(); _earliest  the local log start offset; _bound  no segment may end after it;
---            _period, _size_limit  as retention_rules(); _examines_all  the first segments may stay, so all others matter too.
--- Returns:   end_offset  where they end; _earliest if there are none; more  later segments were not examined.
--- Errors:    none.
--- Tables:    log_segments (read), and as record_clock_step().
-CREATE OR REPLACE FUNCTION pgcursus_internal.expired_segments_end(
-  _cleaner pgcursus_internal.cleaner_states, _earliest bigint, _bound bigint, _period interval, _size_limit bigint,
-  _examines_all boolean, OUT end_offset bigint, OUT more boolean)
-LANGUAGE plpgsql VOLATILE
-AS $$
-DECLARE
-  _limit   CONSTANT int := CASE WHEN NOT _examines_all THEN 200 END;
-  _now     CONSTANT timestamptz := clock_timestamp();
-  _size    bigint := _cleaner.closed_bytes + _cleaner.active_bytes;
-  _count   int := 0;
-  _segment log_segments;
-BEGIN
-  end_offset := _earliest;
-  FOR _segment IN
-    SELECT s.*
-      FROM log_segments s
-     WHERE s.log_id = _cleaner.log_id AND s.partition = _cleaner.partition AND s.base_offset >= _earliest
-     ORDER BY s.base_offset
-     LIMIT _limit
-  LOOP
-    IF _segment.end_offset > _bound
-       OR (segment_time(_segment, _now) + _period < _now OR _size - _segment.byte_count >= _size_limit) IS NOT TRUE THEN
-      PERFORM record_clock_step(_segment);
-      EXIT;
-    END IF;
-    _count := _count + 1;
-    end_offset := _segment.end_offset;
-    _size := _size - _segment.byte_count;
-  END LOOP;
-  more := (_count = _limit) IS TRUE;
 END
 $$;
