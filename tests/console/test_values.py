@@ -70,6 +70,8 @@ def test_a_quantity_is_understood_as_people_write_it(scale, spellings):
     [
         ("durations", ["", "soon", "d", "7", "-2 days", "-1", "1,5 h", "1h30", "1e3 s", "1 month", "2 GB", "1..5s"]),
         ("durations", ["1 000 s", "1:30", "2 days ago", "unlimited", "300000000 years", "1.5.5s", "1h.30m", "0.4 ms"]),
+        ("durations", ["1M", "1 M", "1h 30M", "1mo"]),
+        ("sizes", ["10 Mb", "1Gib", "1M"]),
         ("sizes", ["100", "1,5 GB", "1 G", "2 days", "1.5.GB", "0x10 B", "9223372036854775808 B", "0.1 B"]),
     ],
 )
@@ -77,7 +79,7 @@ def test_an_unclear_quantity_is_rejected_with_a_reason(scale, texts):
     assert {text: result for text, result in parse(scale, texts).items() if not result.startswith("“")} == {}
 
 
-def test_a_limit_can_be_absent_and_a_config_needs_no_unit():
+def test_a_limit_can_be_absent_and_a_rate_needs_no_unit():
     assert set(parse("durations", ["unlimited", "Forever", "-1"], "{ isLimit: true }").values()) == {"-1"}
     assert parse("sizes", ["1,024", "1 KiB"], "{ hasBaseUnit: true }") == {"1,024": "1024", "1 KiB": "1024"}
 

@@ -7,6 +7,7 @@ export interface Scale {
   base: string; // the name of the smallest unit
   examples: string;
   units: Map<string, bigint>; // by their names in lower case
+  ambiguous: { units: RegExp; advice: string }; // the spellings to which other programs give another meaning
   format(value: Integer): string;
 }
 
@@ -30,6 +31,7 @@ const sizeUnits: [bigint, string][] = ['T', 'G', 'M', 'K'].flatMap((letter, i): 
 export const durations: Scale = {
   base: 'ms',
   examples: '90s, 12 hours or 2 days',
+  ambiguous: { units: /^(M|mo|mon|months?)$/, advice: 'Write min for minutes, and a month as 30 days.' },
   units: new Map(
     timeUnits.flatMap(([factor, ...names]) =>
       names.flatMap((name): [string, bigint][] =>
@@ -51,6 +53,7 @@ export const durations: Scale = {
 export const sizes: Scale = {
   base: 'bytes',
   examples: '500 MiB or 1.5 GB',
+  ambiguous: { units: /^[KMGT]i?b$/, advice: 'Write B for bytes, because b can mean bits.' },
   units: new Map([
     ...sizeUnits.map(([factor, name]): [string, bigint] => [name.toLowerCase(), factor]),
     ...['b', 'byte', 'bytes'].map((name): [string, bigint] => [name, 1n]),
@@ -81,6 +84,8 @@ export function parseQuantity(scale: Scale, written: string, { isLimit, hasBaseU
   ].slice(0, -1);
   const invalid = new Error(`“${written.trim()}” is not a value such as ${scale.examples}.`);
   if (!text || terms.map(([term]) => term).join('') !== text) throw invalid;
+  if (written.match(/[a-z]+/gi)?.some((name) => scale.ambiguous.units.test(name)))
+    throw new Error(`“${written.trim()}” is ambiguous. ${scale.ambiguous.advice}`);
   let total = 0n;
   for (const [, whole, fraction = '', name] of terms) {
     const digits = whole.replaceAll(',', '') + fraction;
