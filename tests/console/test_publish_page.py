@@ -48,12 +48,24 @@ def test_text_is_published_exactly_and_listed(browser, broker, make_topic):
     assert stored(broker, topic) == [(partition, b"k", payload.encode()) for partition in (0, 2)]
 
 
+def test_a_header_without_a_space_keeps_the_equals_sign_of_its_value(browser, broker, topic):
+    open_dialog(browser, broker, topic)
+    browser.fill("Headers", "link:http://x/?a=b\nnote=see: this")
+    browser.click("Publish")
+    browser.see("at offset 0")
+    [[headers]] = sql(broker.dsn, f"SELECT headers FROM pgcursus.records('{topic}')")
+    assert headers == '{"link": "http://x/?a=b", "note": "see: this"}'
+
+
 def test_headers_keep_their_repetitions_in_both_spellings(browser, broker, topic):
     open_dialog(browser, broker, topic)
     browser.fill("Headers", "tag: a\nnonsense")
     browser.click("Publish")
     browser.see("Invalid header “nonsense”")
-    browser.fill("Headers", "tag: a\ntag: b\n\nsource=shop\nurl: http://shop/?a=b\nurn:id=7\nempty=\nshort:1")
+    browser.fill("Headers", "urn:id=7")
+    browser.click("Publish")
+    browser.see("“urn:id=7” is ambiguous")
+    browser.fill("Headers", "tag: a\ntag: b\n\nsource=shop\nurl: http://shop/?a=b\nurn:id: 7\nempty=\nshort:1")
     browser.click("Publish")
     browser.see("at offset 0")
     output = subprocess.check_output(["kcat", "-b", broker.listen, "-Cqe", "-t", topic, "-f", "%h"], text=True)

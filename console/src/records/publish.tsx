@@ -11,16 +11,25 @@ import { Loaded } from '../parts/loaded';
 import { type SubjectList, type SubjectRow, typeNames } from '../schemas/schema';
 import { type Topic, topicPath } from '../topics/settings';
 
+// A name can have a colon, and a value anything, so "a:b=c" has two meanings.
+function parseHeader(line: string): [name: string, value: string] {
+  if (/^\s*[\w.-]+:[\w.:-]+=/.test(line))
+    throw new Error(`The header “${line}” is ambiguous. Write a colon and a space after its name.`);
+  const [, name, value] = /^\s*([\w.:-]+): (.*)$/.exec(line) ?? /^(.+?)[=:](.*)$/.exec(line) ?? [];
+  if (!name?.trim()) throw new Error(`Invalid header “${line}”: expected name: value, or name=value.`);
+  return [name.trim(), value.trim()];
+}
+
 // One "name: value" or "name=value" per line, as a JSON object in which a name can be repeated.
 function headersJson(text: string): string {
   const members = text
     .split('\n')
     .filter((line) => line.trim())
-    .map((line) => {
-      const [, name, value] = /^(.+?)(?:=|: )(.*)$/.exec(line) ?? /^(.+?):(.*)$/.exec(line) ?? [];
-      if (!name?.trim()) throw new Error(`Invalid header “${line}”: expected name: value, or name=value.`);
-      return `${JSON.stringify(name.trim())}:${JSON.stringify(value.trim())}`;
-    });
+    .map((line) =>
+      parseHeader(line)
+        .map((text) => JSON.stringify(text))
+        .join(':'),
+    );
   return `{${members.join(',')}}`;
 }
 
