@@ -1,9 +1,12 @@
 """Erasing records on the records page."""
 
+import json
+
 import pytest
 
 from harness import sql, wait_until
 from record_pages import allow, open_records, produce_batch, see_offsets
+from registry_client import Registry
 
 pytestmark = pytest.mark.slow
 
@@ -78,6 +81,24 @@ def test_binary_long_and_empty_keys_select_only_their_records(browser, broker, t
         browser.click("All records")
         browser.click("Erase")
         see_remaining(browser, broker, topic, remaining)
+
+
+def test_a_key_is_erased_under_all_versions_of_its_schema(browser, broker, topic):
+    schema = {"type": "record", "name": "Key", "fields": [{"name": "id", "type": "string"}]}
+    old, new = (
+        Registry(broker).register(f"{topic}-key", json.dumps(schema | more))[1]["id"] for more in ({}, {"doc": "v2"})
+    )
+    assert old != new
+    keys = [(old, b"ann"), (old, b"ann"), (old, b"bob"), (new, b"ann")]
+    publish(broker.dsn, topic, *(rf"'\x00{schema_id:08x}06{name.hex()}'" for schema_id, name in keys))
+    open_records(browser, broker, topic, key='{"id":"ann"}')
+    see_offsets(browser, [3, 1, 0])
+    open_erasure(browser, 3)
+    browser.click("All records")
+    browser.see("loses 3 records")
+    browser.click("Erase")
+    browser.see("Erased 3 records")
+    assert stored(broker.dsn, topic) == [2]
 
 
 def test_an_event_sourced_topic_offers_only_the_aggregate(browser, broker, make_topic):
