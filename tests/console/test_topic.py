@@ -57,7 +57,7 @@ def test_a_first_topic_is_created_used_and_deleted(browser, start_broker, databa
     browser.open_dialog("Publish a record")
     browser.fill("Payload", "one")
     browser.click("Publish")
-    browser.see("Published to partition 0", "Records\n1")
+    browser.see("Published to partition 0", "Records\nup to 1")
     browser.click("Browse records")
     browser.see("1 record, appended")
     browser.click("Topic steps")
@@ -172,7 +172,7 @@ def test_a_topic_shows_its_size_and_charts(browser, start_broker, database):
     browser.see("orders", "50 KiB", "2 days")
     browser.check_page("topics")
     browser.click("orders")
-    browser.see("Records\n50", "Size\n50 KiB", "billing", "Retention\n2 days", "slowest group\n30")
+    browser.see("Records\nup to 50", "Size\n50 KiB", "billing", "Retention\n2 days", "slowest group\n30")
     assert browser.run("return document.querySelectorAll('.plot .curve').length") == 3
     browser.check_page("topic")
     browser.resize(1280, 760)
@@ -329,7 +329,7 @@ def test_configs_show_their_source_and_can_be_set_and_reset(browser, start_broke
     browser.open_dialog("Set retention.ms")
     browser.fill("Value", "soon\n")
     browser.see("“soon” is not a value such as")
-    browser.fill("Value", "60000\n")
+    browser.fill("Value", "60000 ms\n")
     browser.see("60000 1 minute\ttopic")
     browser.open_dialog("Set retention.ms")
     browser.check_page("topic-config")
@@ -366,6 +366,128 @@ def test_two_editors_of_a_config_are_told_of_the_conflict(browser, broker, topic
     browser.click("Save")
     browser.see("Saved segment.ms")
     assert config(broker, topic, "segment.ms") == (str(2 * HOUR), "topic")
+
+
+def age(broker, topic, interval):
+    sql(
+        broker.dsn,
+        f"""UPDATE pgcursus_internal.record_batches SET appended_at = appended_at - interval '{interval}'
+             WHERE log_id = (SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = '{topic}')""",
+    )
+
+
+def confirm(browser):
+    browser.click("Delete these records")
+    browser.click("Save")
+
+
+def test_a_shorter_retention_says_how_many_records_it_deletes(browser, broker, topic):
+    produce(broker, topic, range(100))
+    age(broker, topic, "10 hours")
+    produce(broker, topic, range(7))
+    browser.open(broker, f"topics/{topic}")
+    browser.open_dialog("Edit")
+    browser.fill("Retention time", "1h\n")
+    browser.see("loses up to 100 records", "up to 7 more records earlier", "Nothing was saved yet")
+    browser.check_page("topic-edit-deletes")
+    browser.click("Delete these records")
+    browser.fill("Retention time", "2h\n")  # the confirmation was for another value
+    wait_until(lambda: len(browser.requests("effects/alter")) == 2, what="another preview")
+    browser.see("loses up to 100 records")
+    assert not browser.requests("PATCH")
+    age(broker, topic, "10 hours")
+    confirm(browser)
+    browser.see("more records would be deleted than were shown", "loses up to 107 records")
+    assert settings(broker, topic, "retention_ms") == [[""]]
+    produce(broker, topic, range(5))  # steady traffic
+    confirm(browser)
+    browser.see("Saved topic")
+    assert settings(broker, topic, "retention_ms") == [[str(2 * HOUR)]]
+
+
+def test_a_change_to_compaction_says_how_many_records_it_deletes(browser, broker, topic):
+    produce(broker, topic, ["a|1", "a|2", "b|1", "a|3"])
+    browser.open(broker, f"topics/{topic}/configs")
+    browser.open_dialog("Set cleanup.policy")
+    browser.fill("Value", "compact\n")
+    browser.see("loses up to 2 records to compaction")
+    produce(broker, topic, ["b|2"])
+    confirm(browser)
+    browser.see("loses up to 3 records to compaction")
+    assert settings(broker, topic, "cleanup_policy") == [["delete"]]
+    produce(broker, topic, ["b|3"])
+    browser.click("Also delete those that new records displace")
+    confirm(browser)
+    browser.see("Saved cleanup.policy")
+    assert settings(broker, topic, "cleanup_policy") == [["compact"]]
+
+
+@pytest.mark.parametrize("name, value", [("retention.ms", "-1"), ("cleanup.policy", "compact")])
+def test_restoring_a_default_says_how_many_records_it_deletes(browser, broker, topic, name, value):
+    alter(broker, topic, {name: value})
+    produce(broker, topic, ["a|1", "b|2", "c|3"])
+    age(broker, topic, "30 days")
+    browser.open(broker, f"topics/{topic}/configs")
+    browser.open_dialog(f"Set {name}")
+    browser.click("Restore the default")
+    browser.click("Save")
+    browser.see("loses up to 3 records")
+    assert config(broker, topic, name) == (value, "topic")
+    confirm(browser)
+    browser.see(f"Saved {name}")
+    assert config(broker, topic, name)[1] != "topic"
+
+
+@pytest.mark.parametrize("opener, field", [("Edit", "Retention time"), ("Set retention.ms", "Value")])
+def test_a_duration_needs_an_unambiguous_unit(browser, broker, topic, opener, field):
+    browser.open(broker, f"topics/{topic}/configs")
+    browser.open_dialog(opener)
+    for text, reason in ("1M", "is ambiguous"), ("7", "needs a unit"):
+        browser.fill(field, text + "\n")
+        wait_until(lambda: reason in "".join(browser.texts("dialog .complaint")), what=reason)
+    assert settings(broker, topic, "retention_ms") == [[""]]
+
+
+def test_unlimited_is_offered_only_where_it_can_be_saved(browser, broker, topic):
+    browser.open(broker, f"topics/{topic}/configs")
+    browser.open_dialog("Set delete.retention.ms")
+    assert value_of(browser, "Value") == "1 day"
+    browser.fill("Value", "unlimited\n")
+    browser.see("Saved delete.retention.ms")
+    assert config(broker, topic, "delete.retention.ms") == (str(2**63 - 1), "topic")
+    browser.open_dialog("Set max.message.bytes")
+    browser.fill("Value", "")
+    browser.see("Such as 500 MiB")
+    assert "unlimited" not in browser.texts("dialog")[0]
+
+
+def test_the_number_of_offsets_is_marked_as_a_bound_on_every_page(browser, start_broker, database):
+    sql(
+        database,
+        """SELECT pgcursus.create_topic('orders', 1);
+           SELECT pgcursus.publish_now('orders', (n % 2)::text, 'v') FROM generate_series(1, 9) n;
+           SELECT pgcursus.erase('orders', key => '0')""",
+    )
+    assert sql(database, "SELECT count(*) FROM pgcursus.records") == [["5"]]
+    broker = start_broker(database)
+    for page, texts in {
+        "topics/orders": ["Records\nup to 9", "9\tup to 9"],
+        "topics": ["1\tup to 9"],
+        "records": ["up to 9 records"],
+        "": ["Records stored\nup to 9", "orders\tup to 9"],
+    }.items():
+        browser.open(broker, page)
+        browser.see(*texts)
+
+
+@pytest.mark.parametrize("page", ["", "/configs"])
+def test_a_deleted_topic_has_no_tabs(browser, broker, topic, page):
+    browser.open(broker, f"topics/{topic}{page}")
+    browser.see("Summary", "1 partition")
+    sql(broker.dsn, f"SELECT pgcursus.drop_topic('{topic}')")
+    browser.driver.refresh()
+    browser.see("Not found")
+    assert browser.texts(".tabs a") == []
 
 
 def test_a_user_with_only_acl_entries_gets_the_buttons_that_work(browser, start_broker, database):
@@ -497,10 +619,12 @@ def test_a_tiered_topic_shows_both_tiers_and_accepts_their_configs(browser, star
     alter(broker, "history", {})  # a change makes the list collect new statistics
 
     browser.open(broker, "topics")
-    browser.see("Local size", "Remote size", f"history tiered\t1\t53\t3 KiB\t{size} KiB", "plain\t1\t0\t0 B\tnone")
+    browser.see(
+        "Local size", "Remote size", f"history tiered\t1\tup to 53\t3 KiB\t{size} KiB", "plain\t1\t0\t0 B\tnone"
+    )
     browser.check_page("topics-tiered")
     browser.click("history")
-    browser.see("tiered", "Local size\n3 KiB", f"Remote size\n{size} KiB", "Local start", "0\t0\t50\t53\t53")
+    browser.see("tiered", "Local size\n3 KiB", f"Remote size\n{size} KiB", "Local start", "0\t0\t50\t53\tup to 53")
     browser.check_page("topic-tiered")
     browser.click("Browse records")
     browser.click("Older records")

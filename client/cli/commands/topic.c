@@ -270,7 +270,7 @@ static void apply_defaults(struct json_object *topic) {
   json_object_object_del(topic, "defaults");
 }
 
-/* Returns the topic with its effective retention and its number of `records`. */
+/* Returns the topic with its effective retention and `records`, its number of offsets. */
 static int request_topic(struct cli *cli, const char *name, struct json_object **topic) {
   int status = api_request(cli, "GET /topics/{topic}", API_FIELDS({"topic", name}), topic);
   if (status != EXIT_DONE) return status;
@@ -292,7 +292,7 @@ static int print_properties(struct cli *cli, struct json_object *topic) {
   static const struct api_column columns[] = {
       {"TOPIC", "topic", TABLE_TEXT},
       {"PARTITIONS", "partitions", TABLE_NUMBER},
-      {"RECORDS", "records", TABLE_NUMBER},
+      {"MAX RECORDS", "records", TABLE_NUMBER},
       {"CLEANUP.POLICY", "cleanup_policy", TABLE_LIST},
       {"RETENTION.MS", "retention_ms", TABLE_NUMBER},
       {"RETENTION.BYTES", "retention_bytes", TABLE_NUMBER},
@@ -314,7 +314,7 @@ static int print_properties(struct cli *cli, struct json_object *topic) {
 static int print_partitions(struct cli *cli, struct json_object *topic, const char *leaders) {
   static const struct table_column columns[] = {
       {"PARTITION", TABLE_NUMBER},    {"EARLIEST", TABLE_NUMBER}, {"END", TABLE_NUMBER},
-      {"RECORDS", TABLE_NUMBER},      {"LEADER", TABLE_TEXT},     {"LOCAL START", TABLE_NUMBER},
+      {"MAX RECORDS", TABLE_NUMBER},  {"LEADER", TABLE_TEXT},     {"LOCAL START", TABLE_NUMBER},
       {"REMOTE BYTES", TABLE_NUMBER},
   };
   struct table table = TABLE(columns);
@@ -403,7 +403,7 @@ static int print_topics(struct cli *cli, struct slice names) {
   static const struct api_column columns[] = {
       {"TOPIC", "topic", TABLE_TEXT},
       {"PARTITIONS", "partitions", TABLE_NUMBER},
-      {"RECORDS", "records", TABLE_NUMBER},
+      {"MAX RECORDS", "records", TABLE_NUMBER},
       {"CLEANUP.POLICY", "cleanup_policy", TABLE_LIST},
       {"RETENTION.MS", "retention_ms", TABLE_NUMBER},
       {"RETENTION.BYTES", "retention_bytes", TABLE_NUMBER},

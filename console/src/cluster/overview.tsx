@@ -10,6 +10,7 @@ import { Loaded } from '../parts/loaded';
 import { Chart } from '../parts/plot';
 import { Table } from '../parts/table';
 import { muted, rate, unknown } from '../parts/values';
+import { recordBound } from '../topics/settings';
 import { CreateTopicButton } from '../topics/topic_form';
 import {
   BrokersCard,
@@ -44,7 +45,7 @@ function Traffic({ status: { history, totals, isCurrent } }: { status: Status })
           ['Consumer lag', latest('lag'), totals && `across ${plural(totals.groups, 'group')}`],
           [
             'Records stored',
-            totals ? short(totals.records) : unknown(),
+            totals ? recordBound(totals.records, short) : unknown(),
             totals && `${size(totals.bytes)} in ${plural(totals.topics, 'topic')}`,
           ],
         ]}
@@ -101,7 +102,7 @@ function Rankings({ status: { largest, lagging_groups: groups, isCurrent } }: { 
           keyOf={(row) => row.topic}
           columns={[
             { title: 'Topic', kind: 'name', cell: (row) => <a href={topicPage(row.topic)}>{row.topic}</a> },
-            { title: 'Records', kind: 'number', cell: (row) => number(row.records) },
+            { title: 'Records', kind: 'number', cell: (row) => recordBound(row.records) },
             { title: 'Size', kind: 'number', cell: (row) => size(row.bytes) },
             { title: 'Records/s', kind: 'number', cell: (row) => rate(isCurrent ? row.records_per_second : null) },
           ]}

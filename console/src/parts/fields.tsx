@@ -100,7 +100,8 @@ export function QuantityField({
   let meaning = `Such as ${scale.examples}${syntax?.isLimit ? ', or unlimited' : ''}`;
   try {
     const parsed = rest.value.trim() ? parseQuantity(scale, rest.value, syntax) : undefined;
-    if (parsed !== undefined && parsed >= 0) meaning = `${number(parsed)} ${scale.base}`;
+    if (parsed !== undefined && parsed >= 0)
+      meaning = [...new Set([scale.format(parsed), `${number(parsed)} ${scale.base}`])].join(' = ');
   } catch (failure) {
     meaning = messageOf(failure);
   }

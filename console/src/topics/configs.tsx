@@ -1,7 +1,7 @@
 // The effective configs of a topic under Kafka's names, and the dialog that changes one.
 
 import type { ReactNode } from 'react';
-import { get, send } from '../core/api';
+import { get } from '../core/api';
 import { useApi } from '../core/loader';
 import { useRights } from '../core/session';
 import { type Scale, durations, parseQuantity, sizes } from '../core/units';
@@ -13,6 +13,7 @@ import { Loaded } from '../parts/loaded';
 import { Table } from '../parts/table';
 import { muted, pill } from '../parts/values';
 import { type Topic, topicPath } from './settings';
+import { useTopicChange } from './topic_change';
 import { readAgain } from './topic_form';
 import { TopicHead } from './topic_head';
 
@@ -28,44 +29,59 @@ const noLimit = String(2n ** 63n - 1n);
 const scaleOf = (name: string): Scale | undefined =>
   name.endsWith('.ms') ? durations : name.endsWith('.bytes') ? sizes : undefined;
 
-// A time or a size in larger units, or nothing if that adds nothing.
-function readable({ name, value }: Config): string | undefined {
+// The value that means no limit. A size other than that of retention has none, because most of them have 32 bits.
+const unlimitedOf = (name: string): string | undefined =>
+  /^(local\.)?retention\./.test(name) ? '-1' : name.endsWith('.ms') ? noLimit : undefined;
+
+// A value as its field accepts it. A negative one has a special meaning, and no unit.
+function written({ name, value }: Config): string {
   const scale = scaleOf(name);
-  if (!scale) return;
-  if (value === '-1' || value === noLimit) return 'unlimited';
+  if (value === unlimitedOf(name)) return 'unlimited';
+  return scale && /^\d+$/.test(value) ? scale.format(BigInt(value)) : value;
+}
+
+// A time or a size in larger units, or nothing if that adds nothing.
+function readable(config: Config): string | undefined {
+  const { name, value } = config;
+  if (!scaleOf(name)) return;
+  if (value === '-1' && name.startsWith('remote.copy.lag.'))
+    return `as ${name.replace('remote.copy.lag', 'local.retention')}`;
   if (value === '-2' && name.startsWith('local.')) return `as ${name.replace('local.', '')}`;
-  return /^\d{4,}$/.test(value) ? scale.format(BigInt(value)) : undefined;
+  return /^\d{4,}$/.test(value) || value === unlimitedOf(name) ? written(config) : undefined;
 }
 
 function EditConfig({ topic, config }: { topic: Topic; config: Config }): ReactNode {
   const { name } = config;
   const path = topicPath(topic.topic);
   const scale = scaleOf(name);
-  const [{ text, restores }, bind] = useForm({ text: config.value, restores: false });
+  const [{ text, restores }, bind] = useForm({ text: written(config), restores: false });
+  const change = useTopicChange(topic.topic, { text, restores });
   const ownValue = (row?: Config) => ({ [name]: row?.source === 'topic' ? row.value : undefined });
   const editsOf = useEdits(ownValue(config), async () => {
     await readAgain(topic);
     const { configs } = await get<{ configs: Config[] }>(`${path}/configs`);
     return ownValue(configs.find((row) => row.name === name));
   });
-  const syntax = { hasBaseUnit: true, isLimit: true };
+  const unlimited = unlimitedOf(name);
+  const syntax = { isLimit: unlimited !== undefined };
 
   function parse(): string {
     if (!scale || /^-\d+$/.test(text.trim())) return text.trim();
     const parsed = parseQuantity(scale, text, syntax);
-    return parsed < 0 && !name.includes('retention.') ? noLimit : String(parsed);
+    return parsed < 0 ? unlimited! : String(parsed);
   }
   async function save() {
     const edits = await editsOf({ [name]: restores ? undefined : parse() });
     if (isEmpty(edits)) return `${name} is unchanged.`;
-    const saved = await send<{ warning: string } | undefined>('PATCH', path, { [name]: edits[name] ?? null });
+    const saved = await change.save({ [name]: edits[name] ?? null });
     return saved ? `Saved, but ${saved.warning}` : `Saved ${name}.`;
   }
   const field = { label: 'Value', disabled: restores, ...bind('text') };
   return (
-    <Dialog title={`Set ${name}`} button="Save" onSubmit={save}>
+    <Dialog title={`Set ${name}`} button="Save" isDangerous={change.deletes} onSubmit={save}>
       {scale ? <QuantityField scale={scale} syntax={syntax} {...field} /> : <TextField {...field} />}
       {config.source === 'topic' && <Checkbox {...bind('restores')}>Restore the default</Checkbox>}
+      {change.confirmation}
     </Dialog>
   );
 }
@@ -123,7 +139,7 @@ export function ConfigsPage({ name }: { name: string }): ReactNode {
   const hasEffect = (row: Config) => row.effect === 'enforced' || row.effect === 'Kafka only';
   return (
     <>
-      <TopicHead name={name} topic={topic} may={may} tab="Configs" />
+      <TopicHead name={name} topic={topic} may={may} tab="Configs" failure={load.failure} />
       <Loaded load={load}>
         {({ configs }) => (
           <div className="stack">

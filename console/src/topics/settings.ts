@@ -2,6 +2,7 @@
 
 import { part } from '../core/api';
 import type { Integer } from '../core/exact_json';
+import { number } from '../core/format';
 import { durations, sizes } from '../core/units';
 import { present } from '../parts/layout';
 
@@ -54,6 +55,10 @@ export const policyNames: Record<string, string> = {
 
 // The number of offsets between two.
 export const distance = (from: Integer, to: Integer): number => Number(BigInt(to) - BigInt(from));
+
+// The broker counts a topic's offsets, and those of erased, compacted and aborted records and of markers have no record.
+export const recordBound = (offsets: number, format: (count: number) => string = number): string =>
+  `${offsets ? 'up to ' : ''}${format(offsets)}`;
 
 export function describeRetention(topic: Retention, defaults: Defaults): string {
   if (!topic.cleanup_policy) return 'hidden';

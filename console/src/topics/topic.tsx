@@ -11,12 +11,20 @@ import { Loaded } from '../parts/loaded';
 import { Chart, type Series } from '../parts/plot';
 import { Table } from '../parts/table';
 import { ago, bytes, muted, rate } from '../parts/values';
-import { type Partition, type Topic, describeRetention, distance, policyNames, topicPath } from './settings';
+import {
+  type Partition,
+  type Topic,
+  describeRetention,
+  distance,
+  policyNames,
+  recordBound,
+  topicPath,
+} from './settings';
 import { TopicHead } from './topic_head';
 
 type History = { times: number[] } & Record<'records_in' | 'bytes_in' | 'bytes' | 'lag', Series>;
 
-const recordsIn = (row: Partition) => distance(row.earliest_offset, row.end_offset);
+const offsetsIn = (row: Partition) => distance(row.earliest_offset, row.end_offset);
 
 function Figures({ topic, history, isCurrent }: { topic: Topic; history: History; isCurrent: boolean }): ReactNode {
   const sum = (of: (row: Partition) => number) => topic.partition_details.reduce((total, row) => total + of(row), 0);
@@ -33,7 +41,7 @@ function Figures({ topic, history, isCurrent }: { topic: Topic; history: History
     <>
       <Tiles
         tiles={[
-          ['Records', number(sum(recordsIn)), topic.cleanup_policy?.includes('compact') && 'upper bound'],
+          ['Records', recordBound(sum(offsetsIn)), 'includes gaps between offsets'],
           topic.tiered ? ['Local size', bytes(topic.local_bytes)] : ['Size', bytes(history.bytes.at(-1))],
           topic.tiered && ['Remote size', bytes(topic.remote_bytes), 'Parquet files'],
           [
@@ -47,7 +55,7 @@ function Figures({ topic, history, isCurrent }: { topic: Topic; history: History
             hasGroups ? number(lag) : '–',
             hasGroups ? `across ${plural(topic.groups.length, 'group')}` : 'no groups that you may see',
           ],
-          held > 0 && ['Not yet readable', number(held), 'past the last stable offset'],
+          held > 0 && ['Not yet readable', recordBound(held), 'past the last stable offset'],
         ]}
       />
       <div className="grid">
@@ -85,7 +93,7 @@ function Partitions({ topic, mayRead }: { topic: Topic; mayRead: boolean }): Rea
             cell: (row) => number(row.local_start_offset),
           },
           { title: 'End offset', kind: 'number', cell: (row) => number(row.end_offset) },
-          { title: 'Records', kind: 'number', cell: (row) => number(recordsIn(row)) },
+          { title: 'Records', kind: 'number', cell: (row) => recordBound(offsetsIn(row)) },
           {
             title: 'Last append',
             kind: 'number',
@@ -127,7 +135,7 @@ export function TopicPage({ name }: { name: string }): ReactNode {
   });
   return (
     <>
-      <TopicHead name={name} topic={load.data?.topic} may={may} tab="Summary" />
+      <TopicHead name={name} topic={load.data?.topic} may={may} tab="Summary" failure={load.failure} />
       <Loaded load={load}>
         {({ topic, history }) => (
           <>

@@ -10,6 +10,7 @@ import { Dialog, Opener } from '../parts/dialog';
 import { isEmpty, nothingChanged, useEdits } from '../parts/edits';
 import { type Bind, Checkbox, QuantityField, Select, TextField, useForm } from '../parts/fields';
 import { type Topic, policyNames, topicPath } from './settings';
+import { useTopicChange } from './topic_change';
 
 // The fields of the form, by their names in a request.
 const labels = {
@@ -175,6 +176,7 @@ export function EditTopic({ topic, may }: { topic: Topic; may: May }): ReactNode
   );
   const [needsForce, setNeedsForce] = useState(false); // the broker has refused to move keys
   const [isForced, setForced] = useState(false);
+  const change = useTopicChange(topic.topic, settings);
   const hasLists = settings.auth_policy === 'acl';
   async function save() {
     const form = { ...settings, ...(!hasLists && { read_acl: initial.read_acl, write_acl: initial.write_acl }) };
@@ -182,7 +184,7 @@ export function EditTopic({ topic, may }: { topic: Topic; may: May }): ReactNode
     const edits = await editsOf(form);
     if (isEmpty(edits)) return nothingChanged;
     try {
-      await send('PATCH', topicPath(topic.topic), { ...bodyOf(edits), ...(isForced && { force: true }) });
+      await change.save(bodyOf(edits), isForced);
     } catch (failure) {
       if (hasCode(failure, 'needs_force')) setNeedsForce(true);
       throw failure;
@@ -192,7 +194,7 @@ export function EditTopic({ topic, may }: { topic: Topic; may: May }): ReactNode
   const partitions = <Partitions bind={bind} topic={topic} disabled={!may('add_partitions')} />;
   const isPolicyFixed = !may('set_topic_policy');
   return (
-    <Dialog title={`Edit ${topic.topic}`} button="Save" isDangerous={isForced} onSubmit={save}>
+    <Dialog title={`Edit ${topic.topic}`} button="Save" isDangerous={isForced || change.deletes} onSubmit={save}>
       {topic.cleanup_policy === undefined ? (
         <>
           {partitions}
@@ -220,6 +222,7 @@ export function EditTopic({ topic, may }: { topic: Topic; may: May }): ReactNode
           )}
         </>
       )}
+      {change.confirmation}
       {needsForce && (
         <Checkbox value={isForced} onChange={setForced}>
           Move the keys anyway. Their old values stay in the topic.

@@ -2,6 +2,7 @@
 
 import type { ReactNode } from 'react';
 import { recordsPage, topicPage } from '../core/addresses';
+import type { ApiError } from '../core/api';
 import { plural } from '../core/format';
 import type { May } from '../core/session';
 import { NamedDeletion } from '../parts/deletion';
@@ -17,9 +18,10 @@ interface TopicHeadProps {
   topic: Topic | undefined;
   may: May;
   tab: 'Summary' | 'Configs';
+  failure: ApiError | undefined; // of the page
 }
 
-export function TopicHead({ name, topic, may, tab }: TopicHeadProps): ReactNode {
+export function TopicHead({ name, topic, may, tab, failure }: TopicHeadProps): ReactNode {
   const under = topic && (
     <>
       {plural(topic.partitions, 'partition')}, created {ago(topic.created_at)} {topic.tiered && pill('tiered')}
@@ -49,13 +51,15 @@ export function TopicHead({ name, topic, may, tab }: TopicHeadProps): ReactNode 
           </Opener>
         )}
       </Head>
-      <Tabs
-        current={tab}
-        links={[
-          ['Summary', topicPage(name)],
-          may('describe_topic_configs') && ['Configs', `${topicPage(name)}/configs`],
-        ]}
-      />
+      {failure?.status !== 404 && (
+        <Tabs
+          current={tab}
+          links={[
+            ['Summary', topicPage(name)],
+            may('describe_topic_configs') && ['Configs', `${topicPage(name)}/configs`],
+          ]}
+        />
+      )}
     </>
   );
 }

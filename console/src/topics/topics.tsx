@@ -11,7 +11,7 @@ import { Empty, Head, Notice } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { type Column, Pager, Table } from '../parts/table';
 import { ago, bytes, muted, pill, rate } from '../parts/values';
-import { type Defaults, type Retention, describeRetention } from './settings';
+import { type Defaults, type Retention, describeRetention, recordBound } from './settings';
 import { CreateTopicButton } from './topic_form';
 
 const pageSize = 100;
@@ -63,7 +63,7 @@ function TopicTable({ list, sort, isCurrent }: { list: TopicList; sort: string; 
           ),
         },
         { title: 'Partitions', kind: optional, cell: (row) => row.partitions },
-        { ...sortable('Records', 'records'), kind: 'number', cell: (row) => number(row.records) },
+        { ...sortable('Records', 'records'), kind: 'number', cell: (row) => recordBound(row.records) },
         { ...sortable(hasTiered ? 'Local size' : 'Size', 'bytes'), kind: 'number', cell: (row) => bytes(row.bytes) },
         hasTiered && {
           title: 'Remote size',

@@ -69,7 +69,8 @@ def test_topics_are_created_described_and_listed(cli, new_name):
     status, out, _ = cli("topic", "create", name, "-p", 2, "--retention-hours", 5)
     assert (status, out.decode()) == (0, f"Topic {name} created.\n")
     described = cli("topic", "describe", name)[1].decode()
-    assert "retention.ms        18000000\n" in described and "PARTITION  EARLIEST  END  RECORDS  LEADER\n" in described
+    assert "retention.ms        18000000\n" in described
+    assert "PARTITION  EARLIEST  END  MAX RECORDS  LEADER\n" in described
     assert json.loads(cli("topic", "describe", name, "--json")[1])["definition"]["partitions"] == 2
     assert name.encode() in cli("topic", "list")[1].splitlines()
     rows = [json.loads(line) for line in cli("topic", "list", "--long", "--json")[1].splitlines()]
