@@ -6,6 +6,7 @@ import json
 import subprocess
 
 import pytest
+from confluent_kafka import Producer
 
 import kafka_codecs
 import serialized_records
@@ -97,9 +98,70 @@ def test_the_query_for_a_field_filter_says_that_jsonb_differs(browser, broker, t
     open_records(browser, broker, topic, field="n=1")
     assert sorted(row["offset"] for row in json_lines(export("JSON Lines"))) == [0, 1, 2, 3, 6]
     browser.open_dialog("Copy as SQL")
-    browser.see(r"\u0000", "1e200000", "arrays within arrays", "64 levels")
+    browser.see(r"\u0000", "1e200000", "arrays within arrays")
     browser.click("Copy")
     assert sorted(int(row[1]) for row in sql(broker.dsn, browser.copied())) == [0, 4, 6]
+
+
+def test_the_query_for_a_field_filter_on_ordinary_records_needs_no_warning(browser, broker, topic):
+    produce(broker, topic, ['{"n": 1, "id": "4e123456"}', '{"n": 2}'])
+    open_records(browser, broker, topic, field="n=1")
+    browser.see("2 records searched")
+    browser.click("Copy as SQL")
+    browser.see("Copied a query")
+    assert [row[1] for row in sql(broker.dsn, browser.copied())] == ["0"]
+
+
+@pytest.mark.parametrize(
+    "search, expected",
+    [
+        ({"key": "0x0000000000000007"}, [0]),
+        ({"header": "id=0x00FF"}, [0]),
+        ({"contains": "0xfe01"}, [0]),
+        ({"contains": "Zoë"}, [1]),
+        ({"contains": '"name": "Ada"'}, [2]),
+        ({"field": "total>100"}, [1]),
+        ({"field": 'total>"99"'}, [1]),
+        ({"field": "total!=120.5"}, [2]),
+    ],
+    ids=str,
+)
+def test_a_search_finds_what_the_page_displays(browser, broker, topic, export, search, expected):
+    header = '{"id": {"base64": "AP8="}}'
+    sql(broker.dsn, rf"SELECT pgcursus.publish_now('{topic}', int8send(7), '\x00fe01'::bytea, headers => '{header}')")
+    produce(broker, topic, [json.dumps({"name": "Zoë Müller", "total": "120.50"}), '{"name":"Ada","total":"20"}'])
+    open_records(browser, broker, topic, **search)
+    browser.see("3 records searched")
+    assert offsets(browser) == [row["offset"] for row in json_lines(export("JSON Lines"))] == expected
+    if search == {"contains": "Zoë"}:
+        assert browser.texts("td.payload mark") == ["Zoë"]
+    rows = sql(broker.dsn, copied_query(browser))
+    assert [int(row[1]) for row in rows] == expected
+    if expected == [0]:
+        assert rows[0][3:] == ["0x0000000000000007", "0x00fe01"]
+
+
+@pytest.mark.parametrize("search", [{}, {"contains": "v"}], ids=["all", "filtered"])
+def test_every_result_ends_at_an_open_transaction_and_says_so(browser, broker, topic, export, search):
+    produce(broker, topic, ["k|v"])
+    producer = Producer(
+        {"bootstrap.servers": broker.listen, "transactional.id": topic, "transaction.timeout.ms": 600000}
+    )
+    producer.init_transactions()
+    producer.begin_transaction()
+    producer.produce(topic, b"v")
+    producer.flush()
+    produce(broker, topic, ["k|v"])
+    open_records(browser, broker, topic, **search)
+    browser.see("An open transaction hides up to 2 records.")
+    browser.check_page("records-open-transaction")
+    assert places(json_lines(export("JSON Lines"))) == listed(browser) == [(0, 0)]
+    browser.see("Exported 1 record. An open transaction hides up to 2 records.")
+    assert copied_places(browser, broker) == [(0, 0)]
+    browser.click("Live tail")
+    producer.commit_transaction()
+    wait_until(lambda: offsets(browser) == [2, 1, 0], what="the released records")
+    assert not browser.texts("main .notice")
 
 
 def test_the_query_is_shown_if_the_clipboard_is_unavailable(browser, broker, topic):
@@ -159,7 +221,7 @@ def test_the_copied_query_returns_the_records_of_the_page(browser, broker, topic
         ({"contains": "5% it's"}, [5]),
         ({"field": f"id>{BIG - 1}"}, [0, 1, 2]),
         ({"field": f"id > {BIG}"}, []),
-        ({"field": "id<=9"}, [3, 6]),
+        ({"field": "id<=9"}, [3, 4, 6]),
         ({"field": "id==9"}, [4]),
         ({"field": "total=12.5"}, [0, 3]),
         ({"field": "total!=12.5"}, [4]),

@@ -116,6 +116,30 @@ def test_a_field_filter_takes_several_conditions_and_rejects_others(browser, bro
         browser.see("Older records")
 
 
+def test_a_search_can_be_repeated(browser, broker, topic):
+    open_records(browser, broker, topic)
+    browser.fill("Key", "late\n")
+    browser.see("No matching records")
+    produce(broker, topic, ["late|1"])
+    browser.fill("Key", "late\n")
+    see_offsets(browser, [0])
+    produce(broker, topic, ["late|2"])
+    browser.click("Refresh")
+    see_offsets(browser, [1, 0])
+    browser.see("as of")
+
+
+def test_a_comparison_that_cannot_be_made_is_rejected_or_counted(browser, broker, topic):
+    produce(broker, topic, ['{"total": 120.50}', '{"total": "120 EUR"}', '{"total": null}'])
+    for value in "$100", "100,5", "100 EUR", "+5":
+        open_records(browser, broker, topic, field=f"total>{value}")
+        browser.see(f"{value} is neither a number")
+    for field, expected in ("total>100", [0]), ("total=$120.50", []):
+        open_records(browser, broker, topic, field=field)
+        browser.see("The field filter could not be applied to 1 record.")
+        see_offsets(browser, expected)
+
+
 def test_a_start_compares_the_timestamp_or_the_append_time(browser, broker, topic, zone):
     for days in 5, 4, 0, 3, 2, 1:
         at = int(time.time() - days * 86400) * 1000

@@ -47,13 +47,14 @@ enum shown_column {
   SHOWN_PRODUCER_EPOCH,
   SHOWN_SEQUENCE,
   SHOWN_IN_TRANSACTION,
+  SHOWN_HIDDEN, /* in every row */
 };
 
 static CONTROL_STATEMENT(
     choose_page_rows,
     .base.sql = "SELECT " FETCH_COLUMNS
                 ", page_history, page_starts, is_complete, page_partition, page_log_id, "
-                "page_offset, page_block "
+                "page_offset, page_block, page_hidden "
                 "FROM pgcursus_internal.choose_page_rows($1,$2,$3,$4,$5,$6) WITH ORDINALITY p "
                 "LEFT JOIN LATERAL (SELECT * FROM pgcursus_internal.fetch_batches(page_log_id, "
                 "page_partition, page_offset, 1, 1) WHERE page_offset IS NOT NULL AND page_block "
@@ -97,6 +98,7 @@ static void add_records(struct record_page *page, const PGresult *rows) {
   page->starts = read_offsets(page, db_get_bytes(rows, 0, SHOWN_STARTS));
   page->ends = read_offsets(page, db_get_bytes(rows, 0, SHOWN_ENDS));
   page->is_complete = db_get_bool(rows, 0, SHOWN_IS_COMPLETE);
+  page->hidden = db_get_int8(rows, 0, SHOWN_HIDDEN);
   for (int row = 1; row < PQntuples(rows); row++) {
     const struct candidate candidate = {
         .record = {.offset = db_get_int8(rows, row, SHOWN_OFFSET),
@@ -208,6 +210,7 @@ static void add_rows(struct search *search) {
   page->history = db_get_bytes(rows, 0, PQfnumber(rows, "page_history"));
   page->starts = read_offsets(page, db_get_bytes(rows, 0, PQfnumber(rows, "page_starts")));
   page->ends = read_offsets(page, db_get_bytes(rows, 0, PQfnumber(rows, "page_starts")));
+  page->hidden = db_get_int8(rows, 0, PQfnumber(rows, "page_hidden"));
   const struct page_block *block = (void *)search->blocks.data;
   for (int row = 1; row < PQntuples(rows); row++) {
     bool is_whole = db_is_null(rows, row, PQfnumber(rows, "page_block"))

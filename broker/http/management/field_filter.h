@@ -31,13 +31,24 @@ struct field_filter {
   size_t count;
 };
 
+/* In this order, `and` is the minimum and `or` the maximum, as in SQL's three-valued logic. */
+enum field_result {
+  FIELD_NO_MATCH,
+  FIELD_INCOMPARABLE, /* a field has another type than the value, such as text and a number */
+  FIELD_MATCH,
+};
+
 /* field_parser.c. Fills a zeroed filter, which points into `text` and the arena. Returns NULL, or
  * why the text is invalid. */
 const char *field_filter_parse(struct slice text, struct arena *arena, struct field_filter *filter)
     __attribute__((warn_unused_result));
 
 /* `json` is a valid value without surrounding white space. */
-bool field_filter_matches(const struct field_filter *filter, struct slice json);
+enum field_result field_filter_apply(const struct field_filter *filter, struct slice json);
+
+/* Whether the text is a JSON number without an exponent, as decimals and 64-bit integers are often
+ * written in strings. With an exponent it is more likely to be a hexadecimal ID. */
+bool field_is_decimal(struct slice text);
 
 /* Appends the conditions as a JSON array. */
 void field_filter_write(const struct field_filter *filter, struct buffer *out);

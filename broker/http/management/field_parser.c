@@ -135,6 +135,34 @@ static const char *take_path(struct parser *parser, struct field_condition *cond
   return NULL;
 }
 
+/* Whether the text begins as a date or a time of day in ISO 8601 does, which sort as text. */
+static bool is_date_or_time(struct slice text) {
+  size_t digits = 0;
+  while (digits < text.length && isdigit(text.data[digits])) digits++;
+  if (digits + 1 >= text.length || !isdigit(text.data[digits + 1])) return false;
+  return (digits == 4 && text.data[digits] == '-') || (digits == 2 && text.data[digits] == ':');
+}
+
+static bool has_digit(struct slice text) {
+  for (size_t i = 0; i < text.length; i++) {
+    if (isdigit(text.data[i])) return true;
+  }
+  return false;
+}
+
+/* As text, "99" would be greater than "120", and $100 or 100,5 could not be compared with a number
+ * at all. */
+static const char *check_order(struct parser *parser, struct field_condition *condition) {
+  struct slice value = condition->value;
+  if (condition->kind == FIELD_KEYWORD) return "true, false and null have no order";
+  if (value.length <= MAX_NUMBER_BYTES && field_is_decimal(value)) condition->kind = FIELD_NUMBER;
+  if (!parser->follows_bare_text || !has_digit(value) || is_date_or_time(value)) return nullptr;
+  return arena_format(parser->arena,
+                      "%.*s is neither a number such as 100.5 nor a date such as 2027-01-31. To "
+                      "compare it as text, put it in double quotes",
+                      SLICE_PRINT(text_truncate(value, MAX_NUMBER_BYTES)));
+}
+
 /* Without a path, it compares the whole payload. */
 static const char *take_condition(struct parser *parser, struct field_condition *condition) {
   bool follows_bare_text = parser->follows_bare_text;
@@ -150,8 +178,9 @@ static const char *take_condition(struct parser *parser, struct field_condition 
       return "expected =, !=, <, <=, > or >= after a name; a name with spaces needs double quotes";
   }
   skip_spaces(parser);
-  return is_at(parser, "\"") ? take_quoted(parser, &condition->value)
-                             : take_bare_value(parser, condition);
+  const char *problem = is_at(parser, "\"") ? take_quoted(parser, &condition->value)
+                                            : take_bare_value(parser, condition);
+  return problem || condition->accepted == FIELD_EQUAL ? problem : check_order(parser, condition);
 }
 
 const char *field_filter_parse(struct slice text, struct arena *arena,

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "base/text_json.h"
 #include "http/json.h"
+#include "http/management/displayed_text.h"
 #include "log/headers.h"
 #include "log/record_headers.h"
 
@@ -38,6 +39,9 @@ struct writer {
   struct buffer *out;
   struct part key, payload; /* of the current record */
   bool is_truncated;        /* likewise */
+  const uint8_t *match;     /* likewise: of the filter `contains`, in the payload or in `form` */
+  struct buffer form;       /* see displayed_text_find() */
+  size_t incomparable;      /* the records for which the filter `field` had no answer */
 };
 
 /* ------------------------------------------------------------------ decoding */
@@ -93,9 +97,12 @@ static bool json_equals(struct slice json, struct slice wanted) {
   return is_equal;
 }
 
-static bool has_fields(struct slice text, const struct field_filter *filter) {
+static bool has_fields(struct writer *writer, struct slice text) {
   size_t position;
-  return json_scan_is_valid(text, &position) && field_filter_matches(filter, text_trim(text));
+  if (!json_scan_is_valid(text, &position)) return false;
+  enum field_result result = field_filter_apply(&writer->page->filter.field, text_trim(text));
+  writer->incomparable += result == FIELD_INCOMPARABLE;
+  return result == FIELD_MATCH;
 }
 
 /* The last header of a name counts, as in SQL's column `headers`. */
@@ -106,13 +113,13 @@ static bool has_header(const struct log_record *record, struct slice condition) 
   for (uint32_t count = cursor_u32(&block); count > 0 && record_header_next(&block, &name, &value);
        count--) {
     if (!slice_equals(name, wanted)) continue;
-    is_match = condition.data == NULL || (value.data && slice_equals(value, condition));
+    is_match = condition.data == NULL || displayed_text_equals(value, condition);
   }
   return is_match;
 }
 
 static bool has_key(const struct part *key, struct slice wanted) {
-  return (key->bytes.data && slice_equals(key->bytes, wanted)) ||
+  return displayed_text_equals(key->bytes, wanted) ||
          (key->json.length && json_equals(buffer_slice(&key->json), wanted));
 }
 
@@ -128,18 +135,19 @@ static struct slice searched_text(const struct part *payload) {
   return payload->json.length ? buffer_slice(&payload->json) : payload->bytes;
 }
 
-static const uint8_t *find_match(struct slice text, struct slice wanted) {
-  return text.data ? memmem(text.data, text.length, wanted.data, wanted.length) : NULL;
+static bool has_text(struct writer *writer, struct slice text) {
+  writer->match = displayed_text_find(text, writer->page->filter.contains, &writer->form);
+  return writer->match != nullptr;
 }
 
-static bool passes_filter(const struct writer *writer, const struct candidate *candidate) {
+static bool passes_filter(struct writer *writer, const struct candidate *candidate) {
   const struct record_filter *filter = &writer->page->filter;
   struct slice text = searched_text(&writer->payload);
   return timestamp_of(candidate) / 1000 >= filter->since &&
          (!filter->key.data || has_key(&writer->key, filter->key)) &&
          (!filter->header.data || has_header(&candidate->record, filter->header)) &&
-         (!filter->contains.data || find_match(text, filter->contains)) &&
-         (!filter->field.count || has_fields(text, &filter->field));
+         (!filter->contains.data || has_text(writer, text)) &&
+         (!filter->field.count || has_fields(writer, text));
 }
 
 /* ------------------------------------------------------------------ JSON */
@@ -237,12 +245,12 @@ static void append_headers(struct writer *writer, const struct log_record *recor
   if (!append_headers_with(writer, record, headers_to_json_list)) buffer_append_text(out, "null");
 }
 
-/* The text around the match of the filter `contains`, which a truncated payload may lack. */
+/* The text around the match of the filter `contains`, if the listed payload may lack it. */
 static void append_match(struct writer *writer) {
-  struct slice text = searched_text(&writer->payload), wanted = writer->page->filter.contains;
-  const uint8_t *match = wanted.data && writer->is_truncated ? find_match(text, wanted) : NULL;
-  if (match == NULL) return;
-  size_t position = (size_t)(match - text.data);
+  bool is_in_form = writer->form.length > 0;
+  if (writer->match == nullptr || !(is_in_form || writer->is_truncated)) return;
+  struct slice text = is_in_form ? buffer_slice(&writer->form) : searched_text(&writer->payload);
+  size_t position = (size_t)(writer->match - text.data);
   size_t start = text_truncate(text, position > MATCH_BEFORE ? position - MATCH_BEFORE : 0).length;
   text = text_truncate(slice_of(text.data + start, text.length - start), MATCH_BYTES);
   if (text_is_storable(text)) append_text(writer, "match", text);
@@ -328,8 +336,11 @@ void record_page_write(struct record_page *page, struct buffer *out) {
   buffer_append_text(out, "],");
   bool is_cut = searched < page->count;
   append_cursor(page, page->is_back ? "older" : "newer", is_cut ? page->starts : page->ends, out);
+  if (page->hidden) buffer_append_format(out, "\"hidden\":%" PRId64 ",", page->hidden);
+  if (writer.incomparable) buffer_append_format(out, "\"incomparable\":%zu,", writer.incomparable);
   buffer_append_format(out, "\"searched\":%zu,\"is_end\":%s}", searched,
                        page->is_complete && !is_cut ? "true" : "false");
+  buffer_release(&writer.form);
   buffer_release(&writer.key.json);
   buffer_release(&writer.payload.json);
 }

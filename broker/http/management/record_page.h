@@ -35,6 +35,7 @@ struct record_page {
   struct slice history; /* to which the offsets belong, as page_starts() names it */
   uint32_t partition_count;
   bool is_complete; /* no record follows the candidates */
+  int64_t hidden;   /* the offsets that wait for an open transaction */
   struct payload_schemas schemas;
 };
 

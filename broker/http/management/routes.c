@@ -151,8 +151,10 @@ static const struct api_route api_routes[] = {
           .type = DB_BOOL, .otherwise = true, .has_default = true),
       OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 500,
                .otherwise = 50, .has_default = true),
-      OPTIONAL("key", "Only records with this key, raw or decoded"),
-      OPTIONAL("contains", "Only records whose payload, decoded if possible, contains this text"),
+      OPTIONAL("key", "Only records with this key: raw, decoded, or `0x` and hexadecimal digits"),
+      OPTIONAL("contains",
+               "Only records whose payload, decoded if possible, contains this text. JSON is also "
+               "searched without its escapes, and binary data as hexadecimal digits"),
       OPTIONAL("header",
                "Only records with this header: `NAME`, or `NAME=VALUE` for its last value"),
       OPTIONAL(
@@ -182,7 +184,9 @@ static const struct api_route api_routes[] = {
          "`payload_decoded`, with the text `json` or an `error`, and the `schema_id`, `type`, "
          "`subject` and `version` if the client may read the schema. A record with `is_truncated` "
          "is complete with `limit=1` and more `characters`, and has the text that `contains` found "
-         "as `match`. `conditions` is the parsed `field`. "
+         "as `match`. `conditions` is the parsed `field`, and `incomparable` counts the records "
+         "that it has left out because a value has another type. `hidden` is an upper bound of the "
+         "records that wait for an open transaction. These two are absent if they are 0. "
          "`is_packed` is true for a packed topic, and otherwise absent."},
     {"POST",
      "/topics/{topic}/records",

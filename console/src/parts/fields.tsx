@@ -50,11 +50,14 @@ export function TextField({ label, hint, kind, onChange, ...rest }: TextProps): 
 }
 
 // A filter whose search is too costly for each keystroke. It applies on Enter, on leaving it, and when it is cleared.
-export function FilterField({ value, onChange, ...rest }: TextProps): ReactNode {
+// Enter without a change calls `onRepeat`.
+export function FilterField({ value, onChange, onRepeat, ...rest }: TextProps & { onRepeat?(): void }): ReactNode {
   const [draft, setDraft] = useState<string>();
   const apply = (text: string | undefined) => {
     setDraft(undefined);
-    if (text !== undefined && text.trim() !== value) onChange(text.trim());
+    const isChanged = text !== undefined && text.trim() !== value;
+    if (isChanged) onChange(text.trim());
+    return isChanged;
   };
   return (
     <TextField
@@ -63,7 +66,7 @@ export function FilterField({ value, onChange, ...rest }: TextProps): ReactNode 
       value={draft ?? value}
       onChange={(text) => (text || rest.required ? setDraft(text) : apply(text))}
       onBlur={() => apply(draft)}
-      onKeyDown={(event) => event.key === 'Enter' && apply(draft)}
+      onKeyDown={(event) => event.key === 'Enter' && !apply(draft) && onRepeat?.()}
     />
   );
 }

@@ -7,15 +7,19 @@ import { Dialog, openDialog } from '../parts/dialog';
 import { present } from '../parts/layout';
 import { copyText, tell } from '../parts/messages';
 import type { Topic } from '../topics/settings';
-import { type LogRecord, type Search, readPage } from './record';
+import { type LogRecord, type Search, readPage, readable } from './record';
 import { recordsSql } from './records_sql';
 
 const copied = 'Copied a query for all records of this search. Run it in psql.';
 
-// Any record of the topic can be such a payload, so the listed ones do not tell whether this applies.
+const isUnlikeJsonb = (payload: string) =>
+  /\\u0000|\d[eE][+-]?\d{5}|\[\s*\[/.test(
+    payload.replace(/"(?:[^"\\]|\\.)*"/g, (text) => (text.includes('\\u0000') ? text : '')),
+  );
+
 const jsonbDifference =
   'SQL compares fields as jsonb, so it lacks the payloads that jsonb cannot hold, such as those with \\u0000 or 1e200000. ' +
-  'It can also differ for arrays within arrays, and for JSON of more than 64 levels.';
+  'It can also differ for arrays within arrays.';
 
 interface CopyProps {
   search: Search;
@@ -30,9 +34,7 @@ function differencesOf({ search, topic, listed }: CopyProps, isPacked: boolean):
     partitions.some((row) => row.local_start_offset > row.earliest_offset) &&
       'SQL cannot read the offloaded records, and fails if the search includes them.',
     isPacked && 'SQL cannot read packed batches that are compressed with gzip, snappy or zstd, and fails at one.',
-    partitions.some((row) => row.stable_offset < row.end_offset) &&
-      'SQL also returns the committed records that follow an open transaction.',
-    search.field !== '' && jsonbDifference,
+    search.field !== '' && listed.some((record) => isUnlikeJsonb(readable(record, 'payload') ?? '')) && jsonbDifference,
     headerNames.some((name) => /^__(key|value)_schema_id$/.test(name)) &&
       'SQL does not decode a key or payload whose schema ID is in a header.',
     /,\s*"/.test(search.contains) &&
@@ -61,7 +63,7 @@ export function CopyAsSql(props: CopyProps): ReactNode {
   async function copy() {
     // A page from the end on has no records, but the parsed conditions.
     const page = await readPage({ ...props.search, at: '', since: '' }, { backwards: false, limit: 1 });
-    const sql = recordsSql(props.search, page.conditions);
+    const sql = recordsSql(props.search, page);
     const differences = differencesOf(props, Boolean(page.is_packed));
     const show = () => openDialog(<QueryDialog sql={sql} differences={differences} />);
     if (differences.length) show();

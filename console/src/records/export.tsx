@@ -6,7 +6,19 @@ import { plural } from '../core/format';
 import { Dialog } from '../parts/dialog';
 import { Select } from '../parts/fields';
 import { present } from '../parts/layout';
-import { type LogRecord, type Search, hasFilter, headersOf, isForward, readPage, readWhole, readable } from './record';
+import {
+  type LogRecord,
+  type Omissions,
+  type Search,
+  addOmissions,
+  describeOmissions,
+  hasFilter,
+  headersOf,
+  isForward,
+  readPage,
+  readWhole,
+  readable,
+} from './record';
 
 // The members are named as in `pgcursus consume --json --decode`.
 function member(name: string, value: Bytes | null): string {
@@ -79,6 +91,7 @@ export function ExportDialog({ search }: { search: Search }): ReactNode {
     const parts: BlobPart[] = [head];
     let [count, truncated, searched] = [0, 0, 0];
     let cursor: string | undefined;
+    let omissions: Omissions = { hidden: 0, incomparable: 0 };
     for (let isEnd = false; !isEnd;) {
       const page = await readPage(ordered, { cursor, limit: 500, characters: 32768 }, closed);
       const lines = [];
@@ -93,11 +106,16 @@ export function ExportDialog({ search }: { search: Search }): ReactNode {
       setProgress(
         `${plural(count, 'record')} so far${hasFilter(search) ? `, ${plural(searched, 'record')} searched` : ''}…`,
       );
+      omissions = addOmissions(page, omissions);
       cursor = isForward(ordered) ? page.newer : page.older;
       isEnd = page.is_end;
     }
     saveFile(`${topic}.${ending}`, parts);
-    return `Exported ${plural(count, 'record')}.${truncated ? ` ${plural(truncated, 'record is', 'records are')} truncated.` : ''}`;
+    return present([
+      `Exported ${plural(count, 'record')}.`,
+      truncated > 0 && `${plural(truncated, 'record is', 'records are')} truncated.`,
+      ...describeOmissions(omissions).map(([title]) => title),
+    ]).join(' ');
   }
 
   return (

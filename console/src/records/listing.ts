@@ -4,7 +4,15 @@
 // old end, and moves `older` with it, so paging finds the dropped records again.
 
 import { hasCode } from '../core/api';
-import { type LogRecord, type RecordPage, type Search, isForward, readPage } from './record';
+import {
+  type LogRecord,
+  type Omissions,
+  type RecordPage,
+  type Search,
+  addOmissions,
+  isForward,
+  readPage,
+} from './record';
 
 export const pageSize = 50;
 export const keptWhileLive = 500;
@@ -22,6 +30,8 @@ export interface Listing {
   newer: string;
   isEnd: boolean; // in the search's direction
   searched: number;
+  omissions: Omissions;
+  asOf: number; // later records are not in the list
   fresh: Set<LogRecord>; // those of the last live step
   restart?: 'history' | 'behind'; // why the list has begun again
 }
@@ -40,13 +50,26 @@ export const needsMore = (listing: Listing, { goal }: Intent): boolean => !listi
 const chunkOf = ({ records, older }: RecordPage): Chunk[] => (records.length ? [{ records, older }] : []);
 
 async function begin(search: Search, signal: AbortSignal, restart?: Listing['restart']): Promise<Listing> {
+  const asOf = Date.now();
   const page = await readPage(search, { limit: pageSize }, signal);
+  const omissions = addOmissions(page);
   const { older, newer, searched } = page;
-  return { chunks: chunkOf(page), older, newer, isEnd: page.is_end, searched, fresh: new Set(), restart };
+  return {
+    chunks: chunkOf(page),
+    older,
+    newer,
+    isEnd: page.is_end,
+    searched,
+    omissions,
+    asOf,
+    fresh: new Set(),
+    restart,
+  };
 }
 
 async function extend(search: Search, listing: Listing, goal: number, signal: AbortSignal): Promise<Listing> {
   const end = isForward(search) ? 'newer' : 'older';
+  const asOf = Date.now();
   const page = await readPage(search, { cursor: listing[end], limit: Math.min(goal - countOf(listing), 500) }, signal);
   return {
     ...listing,
@@ -54,6 +77,12 @@ async function extend(search: Search, listing: Listing, goal: number, signal: Ab
     [end]: page[end],
     isEnd: page.is_end,
     searched: listing.searched + page.searched,
+    // An older page does not add the records that a transaction has released since.
+    omissions: {
+      ...addOmissions(page, listing.omissions),
+      ...(end === 'older' && { hidden: listing.omissions.hidden }),
+    },
+    asOf: end === 'older' ? listing.asOf : asOf,
   };
 }
 
@@ -65,7 +94,8 @@ function shorten(listing: Listing): Listing {
 }
 
 async function follow(search: Search, listing: Listing, signal: AbortSignal): Promise<Listing> {
-  let { chunks, newer, searched } = listing;
+  let { chunks, newer, searched, omissions } = listing;
+  const asOf = Date.now();
   const fresh = new Set<LogRecord>();
   for (let step = 0; step < maxLivePages; step++) {
     const page = await readPage(
@@ -77,7 +107,8 @@ async function follow(search: Search, listing: Listing, signal: AbortSignal): Pr
     chunks = [...chunkOf(page), ...chunks];
     newer = page.newer;
     searched += page.searched;
-    if (page.is_end) return shorten({ ...listing, chunks, newer, searched, fresh });
+    omissions = addOmissions(page, omissions);
+    if (page.is_end) return shorten({ ...listing, chunks, newer, searched, omissions, asOf, fresh });
   }
   return begin(search, signal, 'behind');
 }

@@ -3,6 +3,8 @@
 import { type Query, get } from '../core/api';
 import { type Bytes, textOf } from '../core/bytes';
 import type { Integer } from '../core/exact_json';
+import { plural } from '../core/format';
+import { present } from '../parts/layout';
 import { topicPath } from '../topics/settings';
 
 export interface Decoded {
@@ -57,6 +59,8 @@ export interface RecordPage {
   searched: number;
   is_end: boolean;
   is_packed?: true;
+  hidden?: number;
+  incomparable?: number;
   conditions?: Condition[];
 }
 
@@ -86,6 +90,29 @@ export function problemOf(search: Search): string | undefined {
 export const isForward = (search: Search): boolean => startOf(search) !== 'latest';
 export const hasFilter = ({ key, contains, header, field }: Search): boolean =>
   Boolean(key || contains || header || field);
+
+// What a search has left out, apart from the records that do not match.
+export interface Omissions {
+  hidden: number;
+  incomparable: number;
+}
+
+export const addOmissions = (page: RecordPage, before?: Omissions): Omissions => ({
+  hidden: page.hidden ?? 0,
+  incomparable: (before?.incomparable ?? 0) + (page.incomparable ?? 0),
+});
+
+export const describeOmissions = ({ hidden, incomparable }: Omissions): [title: string, text: string][] =>
+  present([
+    hidden > 0 && [
+      `An open transaction hides up to ${plural(hidden, 'record')}.`,
+      'Like a read-committed consumer, a search stops at its first record until it ends, even if later ones are committed.',
+    ],
+    incomparable > 0 && [
+      `The field filter could not be applied to ${plural(incomparable, 'record')}.`,
+      'The field has another type than the value in the filter, such as a number and text.',
+    ],
+  ]);
 
 // A page in the search's direction, from its start unless `query` has a cursor.
 export function readPage(search: Search, query: Query, signal?: AbortSignal): Promise<RecordPage> {

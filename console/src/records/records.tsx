@@ -11,14 +11,24 @@ import { FilterField, SearchBox, Select, TimeField, partitionChoices } from '../
 import { Empty, Head, Notice, present } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { Table, Truncation } from '../parts/table';
-import { type Topic, topicPath } from '../topics/settings';
+import { type Topic, recordBound, topicPath } from '../topics/settings';
 import type { TopicList } from '../topics/topics';
 import { CopyAsSql } from './copy_as_sql';
 import { ErasureContext } from './erase';
 import { ExportDialog } from './export';
 import { type Intent, type Listing, countOf, keptWhileLive, needsMore, pageSize, step } from './listing';
 import { PublishDialog } from './publish';
-import { type Search, type Start, hasFilter, isForward, isTime, problemOf, searchParameters, startOf } from './record';
+import {
+  type Search,
+  type Start,
+  describeOmissions,
+  hasFilter,
+  isForward,
+  isTime,
+  problemOf,
+  searchParameters,
+  startOf,
+} from './record';
 import { RecordTable } from './record_table';
 
 const liveSeconds = 1;
@@ -40,7 +50,11 @@ function Chooser(): ReactNode {
                 keyOf={(row) => row.topic}
                 columns={[
                   { title: 'Topic', kind: 'name', cell: (row) => <a href={recordsPage(row.topic)}>{row.topic}</a> },
-                  { title: 'Size', kind: 'number muted', cell: (row) => plural(row.records, 'record') },
+                  {
+                    title: 'Size',
+                    kind: 'number muted',
+                    cell: (row) => recordBound(row.records, (count) => plural(count, 'record')),
+                  },
                 ]}
               />
               <Truncation shown={topics.length} total={total}>
@@ -68,10 +82,12 @@ function seek(start: Start): void {
 function Tools({
   search,
   partitions,
+  onRepeat,
   children,
 }: {
   search: Search;
   partitions: number;
+  onRepeat(): void;
   children: ReactNode;
 }): ReactNode {
   const start = startOf(search);
@@ -79,6 +95,7 @@ function Tools({
     value: search[name],
     onChange: (value: string) => setQuery({ [name]: value }),
   });
+  const filter = (name: keyof Search) => ({ ...bind(name), onRepeat });
   const timeName = start === 'timestamp' ? 'since' : 'at';
   return (
     <div className="tools">
@@ -105,6 +122,7 @@ function Tools({
           required
           value={search.at}
           onChange={(at) => setQuery({ at: at || '0' })}
+          onRepeat={onRepeat}
         />
       )}
       {(start === 'timestamp' || start === 'appended') && (
@@ -116,10 +134,10 @@ function Tools({
           onChange={(time) => time && setQuery({ [timeName]: time })}
         />
       )}
-      <FilterField label="Key" placeholder="any" {...bind('key')} />
-      <FilterField label="Payload contains" placeholder="any text" {...bind('contains')} />
-      <FilterField label="Field" kind="wide" placeholder="customer.id=7 or total>5" {...bind('field')} />
-      <FilterField label="Header" placeholder="name=value" {...bind('header')} />
+      <FilterField label="Key" placeholder="any" {...filter('key')} />
+      <FilterField label="Payload contains" placeholder="any text" {...filter('contains')} />
+      <FilterField label="Field" kind="wide" placeholder="customer.id=7 or total>5" {...filter('field')} />
+      <FilterField label="Header" placeholder="name=value" {...filter('header')} />
       {children}
     </div>
   );
@@ -140,10 +158,12 @@ function NothingFound({ search, listing, intent }: ResultProps): ReactNode {
     return (
       <Empty
         title="No matching records"
-        text={`${plural(listing.searched, 'record')} searched. Keys and headers must match exactly, and the search is case-sensitive.`}
+        text={`${plural(listing.searched, 'record')} searched. Keys and headers must match exactly, binary ones as 0x and their hexadecimal digits. The search is case-sensitive.`}
       />
     );
   }
+  if (listing.omissions.hidden)
+    return <Empty title="No readable records" text={`${where} has none from this start to the open transaction.`} />;
   if (!['latest', 'earliest'].includes(startOf(search)))
     return <Empty title="No records from here on" text={`${where} has no committed record at or after this start.`} />;
   const advice = intent.isLive
@@ -206,6 +226,11 @@ function Result(props: ResultProps): ReactNode {
           “Older records” lists those that it has skipped.
         </Notice>
       )}
+      {describeOmissions(listing.omissions).map(([title, text]) => (
+        <Notice key={text} title={title} role="status">
+          {text}
+        </Notice>
+      ))}
       {!records.length && listing.isEnd ? (
         <NothingFound {...props} />
       ) : (
@@ -241,7 +266,7 @@ function Browser({ search }: { search: Search }): ReactNode {
     <>
       <Head
         title={`Records of ${search.topic}`}
-        under="Read committed: open and aborted transactions are hidden"
+        under={`Read committed: open and aborted transactions are hidden${load.data ? ` · as of ${moment(load.data.asOf)}` : ''}`}
         crumb={[`Topic ${search.topic}`, topicPage(search.topic)]}
       >
         {topic && may('produce') && (
@@ -254,7 +279,10 @@ function Browser({ search }: { search: Search }): ReactNode {
           <CopyAsSql search={search} topic={topic} listed={load.data?.chunks.flatMap((chunk) => chunk.records) ?? []} />
         )}
       </Head>
-      <Tools search={search} partitions={topic?.partitions ?? 0}>
+      <Tools search={search} partitions={topic?.partitions ?? 0} onRepeat={searchAgain}>
+        <button type="button" onClick={searchAgain}>
+          Refresh
+        </button>
         <button
           type="button"
           aria-pressed={wish.isLive}

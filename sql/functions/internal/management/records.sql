@@ -28,7 +28,7 @@
 --            _is_back    whether to return the preceding records, newest first.
 -- Returns:   first a row with the history, the offsets at which this page and the next one start in each partition, and
 --            is_complete, which is true if no committed record follows. Then the records in search order, with timestamp_ms
---            and appended_us in Unix time and the headers as they are stored.
+--            and appended_us in Unix time and the headers as they are stored. hidden is as in page_starts().
 -- Errors:    as page_starts() and fail_unsupported_codec(); see choose_page_rows().
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read).
 --
@@ -40,7 +40,7 @@ RETURNS TABLE (
   history text, starts bigint[], ends bigint[], is_complete boolean, partition int, "offset" bigint, timestamp_ms bigint,
   appended_us bigint, key bytea, key_bytes int, payload bytea, payload_bytes int, headers bytea, event_type text,
   schema_version bigint, aggregate_version bigint, metadata text, producer_id text, producer_epoch bigint,
-  sequence bigint, in_transaction boolean)
+  sequence bigint, in_transaction boolean, hidden bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -93,7 +93,7 @@ BEGIN
          substr(r.payload, 1, _capacity), coalesce(octet_length(r.payload), 0), substr(r.header_block, 1, _capacity),
          left(r.event_type, _capacity), coalesce(r.stored_schema_version, 0), coalesce(r.aggregate_version, 0),
          left(r.metadata, _capacity), r.producer_id, coalesce(r.producer_epoch, 0), coalesce(r.sequence, 0),
-         r.transaction_state IS NOT NULL
+         r.transaction_state IS NOT NULL, _page.hidden
     FROM cursors p
    CROSS JOIN (SELECT s.ordinal, s.partition, s.base_offset, s."offset" FROM shown s
                 UNION ALL
@@ -111,8 +111,8 @@ $$;
 -- choose_page_rows: chooses the rows from which a broker builds a filtered page of records, or one of a packed topic.
 --
 -- Arguments: as show_records(); _max_records  stop with the row that reaches this number of records.
--- Returns:   first a row with page_history and page_starts, as page_starts(), and is_complete, which is true if no committed
---            record follows those returned. Then the partition and first offset of committed rows, nearest in time first.
+-- Returns:   first a row with page_history, page_starts and page_hidden, as page_starts(), and is_complete, which is true if no
+--            committed record follows those returned. Then the partition and first offset of committed rows, nearest in time first.
 --            For a block in remote storage, page_block is its block_location(), and page_offset the log start offset.
 -- Errors:    as page_starts().
 -- Tables:    record_batches, transaction_states (read), and as page_starts() and remote_blocks().
@@ -123,7 +123,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.choose_page_rows(
   _topic text, _partition int, _at text, _cursor text, _is_back boolean, _max_records int)
 RETURNS TABLE (
   page_log_id bigint, page_history text, page_starts bigint[], is_complete boolean, page_partition int, page_offset bigint,
-  page_block bytea)
+  page_block bytea, page_hidden bigint)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -189,7 +189,7 @@ BEGIN
       FROM candidates c
     WINDOW nearest AS (ORDER BY c.distance, c.partition, c.position)
   )
-  SELECT _page.log_id, _page.history, u.starts, u.complete, u.partition, u.base_offset, u.location
+  SELECT _page.log_id, _page.history, u.starts, u.complete, u.partition, u.base_offset, u.location, _page.hidden
     FROM (SELECT 0::bigint, _page.starts, coalesce(bool_and(r.fits), true), NULL::int, NULL::bigint, NULL::bytea FROM ranked r
            UNION ALL
           SELECT r.ordinal, NULL, NULL, r.partition, r.base_offset, r.location FROM ranked r WHERE r.fits)
@@ -202,13 +202,14 @@ $$;
 --
 -- Arguments: as show_records().
 -- Returns:   log_id  of the topic; history  the part of a cursor before its colon;
---            starts, earliest, stable  per partition: the page's offset, the log start offset, the last stable offset.
+--            starts, earliest, stable  per partition: the page's offset, the log start offset, the last stable offset;
+--            hidden  the number of offsets from the last stable offset on, in _partition or in all.
 -- Errors:    PC001 topic_not_found {topic}, partition_not_found {partition}, offsets_rejected {reason} for an invalid
 --            target or cursor, history_changed {topic} for a cursor of another log, or beyond what a recovery has left.
 -- Tables:    topic_definitions, partition_states, record_batches, transaction_partitions (read), and as end_of_epoch().
 CREATE OR REPLACE FUNCTION pgcursus_internal.page_starts(
   _topic text, _partition int, _at text, _cursor text,
-  OUT log_id bigint, OUT history text, OUT starts bigint[], OUT earliest bigint[], OUT stable bigint[])
+  OUT log_id bigint, OUT history text, OUT starts bigint[], OUT earliest bigint[], OUT stable bigint[], OUT hidden bigint)
 LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
@@ -226,10 +227,12 @@ BEGIN
   log_id := _found.log_id;
   history := format('%s.%s', log_id, log_epoch());
   SELECT array_agg(p.log_start_offset ORDER BY p.partition),
-         array_agg(coalesce((SELECT x.first_offset FROM first_unstable_offset(p.log_id, p.partition) x),
-                            partition_end(p.log_id, p.partition)) ORDER BY p.partition)
-    INTO earliest, stable
+         array_agg(coalesce(x.first_offset, e.end_offset) ORDER BY p.partition),
+         coalesce(sum(e.end_offset - x.first_offset) FILTER (WHERE p.partition = coalesce(_partition, p.partition)), 0)::bigint
+    INTO earliest, stable, hidden
     FROM partition_states p
+   CROSS JOIN LATERAL partition_end(p.log_id, p.partition) AS e (end_offset)
+    LEFT JOIN LATERAL first_unstable_offset(p.log_id, p.partition) x ON true
    WHERE p.log_id = _found.log_id;
   IF _cursor IS NOT NULL THEN
     IF _parts IS NULL THEN
