@@ -2129,8 +2129,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_94 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_94)
+  version_96 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_96)
 );
 
 -- Applied migrations. The greatest version is the schema version.
