@@ -54,5 +54,11 @@ SELECT is(pg_temp.change('discard', NULL), '4 changed, 0 skipped, in 1 calls', '
 SELECT is(pg_temp.change('cancel', NULL), '466 changed, 0 skipped, in 3 calls', 'all_other_jobs_are_cancelled');
 SELECT is(pg_temp.ids(NULL), '{}', 'none_remains');
 
+
+SELECT publish_now('t', payload => 'x', event_type => 'twice') \g /dev/null
+SELECT pg_temp.ids('waiting', 'twice') AS twice \gset
+SELECT is(change_jobs('q', 't', 'cancel', :'twice')::text, '(1,0,)', 'a_cancellation_is_a_change');
+SELECT is(change_jobs('q', 't', 'cancel', :'twice')::text, '(0,1,)', 'a_second_one_is_not');
+SELECT is(cancel_jobs('q', 't', :'twice'), 1::bigint, 'but_the_job_still_counts_as_cancelled');
 SELECT * FROM finish();
 ROLLBACK;

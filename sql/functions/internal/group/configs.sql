@@ -35,6 +35,7 @@ AS $$
 #print_strict_params off
 DECLARE
   _max_unused CONSTANT int := 10000;  -- configured groups that do not exist
+  _old        pg_catalog.jsonb;
   _stored     pg_catalog.jsonb;
   _reason     pg_catalog.text;
 BEGIN
@@ -46,14 +47,14 @@ BEGIN
   END IF;
   -- The lock of a key that no group has serializes the changes without waiting for workers.
   PERFORM pg_advisory_xact_lock(group_lock_key('configs of ' || _group));
-  SELECT c.configs INTO _stored FROM group_configs c WHERE c.group_name = _group;
+  SELECT c.configs INTO _old FROM group_configs c WHERE c.group_name = _group;
   IF NOT FOUND AND (SELECT count(*) >= _max_unused
                       FROM group_configs c
                      WHERE NOT EXISTS (SELECT FROM group_definitions g WHERE g.name = c.group_name AND g.registered)) THEN
     RETURN format('cannot configure group "%s": %s groups that do not exist have configs', _group, _max_unused);
   END IF;
   SELECT jsonb_object_agg(c.key, c.value) INTO _stored
-    FROM jsonb_each_text(CASE WHEN _replaces OR _stored IS NULL THEN _configs ELSE _stored || _configs END) c
+    FROM jsonb_each_text(CASE WHEN _replaces OR _old IS NULL THEN _configs ELSE _old || _configs END) c
    WHERE c.value IS NOT NULL;
   _reason := group_configs_error(_stored);
   IF _reason IS NOT NULL OR _validate_only THEN
@@ -66,7 +67,7 @@ BEGIN
         ON CONFLICT DO NOTHING;  -- only a stale snapshot can conflict, and it gets serialization_failure
   END IF;
   PERFORM notify_brokers('control', 'group ' || _group);  -- brokers cache heartbeat intervals
-  PERFORM audit('alter_group_configs', 'group', _group, _configs);
+  PERFORM audit('alter_group_configs', 'group', _group, _configs) WHERE _stored IS DISTINCT FROM _old;
   RETURN NULL;
 END
 $$;

@@ -39,7 +39,7 @@ DECLARE
   _queue  CONSTANT pgcursus_internal.group_definitions := lock_queue_of_topic(_group, _found, _caller);
 BEGIN
   IF _cancels THEN
-    RETURN cancel_queue_job(_queue, _found, _id, may_publish(_caller, _found));
+    RETURN cancel_queue_job(_queue, _found, _id, may_publish(_caller, _found)) <> 'skipped';
   END IF;
   RETURN end_job_backoff(_queue, _found, _id);
 END
@@ -59,31 +59,37 @@ DECLARE
   _queue     CONSTANT pgcursus_internal.group_definitions := lock_queue_of_topic(_group, _found, _caller);
   _may_write CONSTANT boolean := may_publish(_caller, _found);
 BEGIN
-  RETURN cardinality(change_listed_jobs(_queue, _found, 'cancel', _ids, _may_write))::bigint;
+  RETURN (SELECT cardinality(c.changed) + c.repeated FROM change_listed_jobs(_queue, _found, 'cancel', _ids, _may_write) c);
 END
 $$;
 
--- change_listed_jobs: calls cancel_queue_job() or end_job_backoff() for each distinct ID, and returns those that it has changed.
+-- change_listed_jobs: calls cancel_queue_job() or end_job_backoff() for each distinct ID.
 --
 -- Arguments: _action  cancel or retry; the others as in cancel_queue_job().
+-- Returns:   changed  the IDs of the jobs that it has changed; repeated  the number of those that were cancelled already.
 --
 -- All callers use one order, so they do not deadlock. A job in the outbox is appended with all before it, which reads the
 -- partition's whole outbox. Newest first, that happens once.
 CREATE OR REPLACE FUNCTION pgcursus_internal.change_listed_jobs(
-  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _action text, _ids bigint[], _may_write boolean)
-RETURNS bigint[]
+  _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _action text, _ids bigint[], _may_write boolean,
+  OUT changed bigint[], OUT repeated bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _id      bigint;
-  _changed bigint[] := '{}'::bigint[];
+  _id     bigint;
+  _result text;
 BEGIN
+  changed := '{}';
+  repeated := 0;
   FOR _id IN SELECT DISTINCT u.id FROM unnest(_ids) AS u (id) WHERE u.id IS NOT NULL ORDER BY u.id DESC LOOP
-    IF (CASE _action WHEN 'cancel' THEN cancel_queue_job(_group, _topic, _id, _may_write) ELSE end_job_backoff(_group, _topic, _id) END) THEN
-      _changed := _changed || _id;
+    _result := CASE WHEN _action = 'cancel' THEN cancel_queue_job(_group, _topic, _id, _may_write)
+                    WHEN end_job_backoff(_group, _topic, _id) THEN 'changed' END;
+    IF _result = 'changed' THEN
+      changed := changed || _id;
+    ELSIF _result = 'repeated' THEN
+      repeated := repeated + 1;
     END IF;
   END LOOP;
-  RETURN _changed;
 END
 $$;
 
@@ -117,7 +123,7 @@ $$;
 --
 -- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and one of its topics;
 --            _may_write  whether the client may write to the topic, and so releases the job's idempotency key.
--- Returns:   whether the job is cancelled, now or since earlier.
+-- Returns:   changed; repeated if the job was cancelled already; or skipped if its state does not allow it.
 -- Tables:    job_outcomes, queue_deliveries, job_copies (written), delayed_records (locked), and as find_job() and
 --            flush_outbox().
 --
@@ -125,7 +131,7 @@ $$;
 -- it was found, until the caller commits, and the next round follows it if it has moved on.
 CREATE OR REPLACE FUNCTION pgcursus_internal.cancel_queue_job(
   _group pgcursus_internal.group_definitions, _topic pgcursus_internal.topic_definitions, _id bigint, _may_write boolean)
-RETURNS boolean
+RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
@@ -141,7 +147,7 @@ BEGIN
        WHERE o.log_id = _topic.log_id AND o.job_id = _id AND o.group_id = _group.group_id
          AND _job.state = 'cancelled' AND _may_write AND NOT o.releases_key;
       PERFORM force_synchronous_commit();
-      RETURN _job.state = 'cancelled';
+      RETURN CASE _job.state WHEN 'cancelled' THEN 'repeated' ELSE 'skipped' END;
     ELSIF _job."offset" IS NULL AND EXISTS (SELECT FROM delayed_records d WHERE d.id = _id) THEN
       PERFORM FROM delayed_records d WHERE d.id = _id FOR SHARE;
       EXIT WHEN FOUND;
@@ -175,9 +181,14 @@ BEGIN
   VALUES (_topic.log_id, _id, _group.group_id, _job.partition, _job."offset", 'cancelled', _job.attempts,
           CASE WHEN _job.attempts > 0 THEN _job.error END, _may_write)
       ON CONFLICT (log_id, job_id, group_id)
-      DO UPDATE SET (outcome, attempts, error) = (excluded.outcome, excluded.attempts, excluded.error),
-                    releases_key = _may_write OR (o.outcome = 'cancelled' AND o.releases_key);
-  RETURN true;
+      DO UPDATE SET (outcome, attempts, error, releases_key) = (excluded.outcome, excluded.attempts, excluded.error, excluded.releases_key)
+      WHERE o.outcome <> 'cancelled';
+  IF FOUND THEN
+    RETURN 'changed';
+  END IF;
+  UPDATE job_outcomes o SET releases_key = true  -- a concurrent call has cancelled it first
+   WHERE o.log_id = _topic.log_id AND o.job_id = _id AND o.group_id = _group.group_id AND _may_write AND NOT o.releases_key;
+  RETURN 'repeated';
 END
 $$;
 

@@ -9,6 +9,7 @@
 --   those of page_of_jobs(). A retry visits the jobs in a backoff first, and the dead ones last: a job that it has returned
 --   could otherwise fail again, and be retried twice. The dead jobs of all tasks need no listing, because
 --   settle_dead_letters() has pages of its own. The token for those is letters:OFFSET, and letters: begins the dead jobs.
+--   With IDs, that token leaves out the jobs that have died again since the operator saw them.
 --
 -- Invariants
 --   * All jobs are selected only on request, and never because a list of IDs is NULL or empty.
@@ -132,10 +133,11 @@ BEGIN
     RETURN;
   ELSIF _dead <> '{}' AND _action <> 'cancel' AND _letters.name IS NOT NULL THEN
     SELECT s.settled, s.settled_ids INTO changed, dead_ids
-      FROM settle_dead_letters(_queue, _topic, _letters.log_id, dead_letter_action(_action), _dead, NULL, NULL, _may_write) s;
+      FROM settle_dead_letters(_queue, _topic, _letters.log_id, dead_letter_action(_action), _dead,
+                               substring(_page COLLATE "C" FROM '^letters:([0-9]{1,18})$')::bigint, NULL, _may_write) s;
   END IF;
   IF NOT _is_dead AND _action <> 'discard' THEN
-    unsettled_ids := change_listed_jobs(_queue, _topic, _action, _ids, _may_write);
+    unsettled_ids := (change_listed_jobs(_queue, _topic, _action, _ids, _may_write)).changed;
     changed := changed + cardinality(unsettled_ids);
   END IF;
   skipped := greatest(_count - changed, 0);  -- a job can have several dead letters
