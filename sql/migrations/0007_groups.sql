@@ -332,8 +332,8 @@ CREATE TYPE pgcursus.offset_reset AS (
   next_offset     bigint,  -- New committed offset.
   earliest_offset bigint,  -- Log start offset.
   end_offset      bigint,  -- Log end offset.
-  -- The number of offsets that the group had processed and will receive again. NULL if committed is.
+  -- The number of offsets that the group had processed and will receive again. NULL if its position is unknown.
   replayed        bigint,
-  -- The number of offsets that it had not processed and will not receive. NULL if committed is.
+  -- The number of offsets that it had not processed and will not receive. NULL if its position is unknown.
   skipped         bigint
 );

@@ -10,5 +10,12 @@
 --   ordered       whether the jobs of one key run one at a time and in order
 --   paused        whether deliveries are suspended
 --   max_running   number of jobs that can be leased at once; NULL: no limit
+--   lost_topics   the topics in which it was deleted, and delivers nothing until configure_queue() or reset_offset() starts it again
 CREATE OR REPLACE VIEW pgcursus.queue_configs AS
-SELECT c.* FROM pgcursus_internal.show_queue_configs(pgcursus_internal.caller_ticket()) c;
+SELECT c.*,
+       ARRAY(SELECT t.name
+               FROM pgcursus_internal.topic_definitions t
+              WHERE t.log_id = ANY (ARRAY(SELECT l.log_id FROM pgcursus_internal.lost_offsets l WHERE l.group_name = c."group"))
+                AND pgcursus_internal.is_authorized(current_user, 'describe_group', 'topic', t.name)
+              ORDER BY t.name) AS lost_topics
+  FROM pgcursus_internal.show_queue_configs(pgcursus_internal.caller_ticket()) c;

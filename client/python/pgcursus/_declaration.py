@@ -26,6 +26,7 @@ STORED = """
            EXISTS (SELECT FROM pgcursus.groups g WHERE g."group" = %s AND %s = ANY (g.topics)) AS is_subscribed,
            c.max_attempts, extract(epoch FROM c.backoff)::float8 AS backoff,
            extract(epoch FROM c.max_backoff)::float8 AS max_backoff, c.ordered, c.max_running, c.paused,
+           %s = ANY (c.lost_topics) AS was_deleted,
            (SELECT json_object_agg(s.name, json_build_object('cron', s.cron, 'time_zone', s.time_zone,
                                                              'task', s.event_type, 'arguments', s.payload_text,
                                                              'key', s.key_text, 'headers', s.headers))::text
@@ -84,21 +85,23 @@ class StoredQueue:
     is_subscribed: bool  # the group, to the topic
     settings: Settings | None  # None if the group has none
     is_paused: bool
+    was_deleted: bool  # and has not been started again
     schedules: dict[str, Schedule]
 
     @property
     def should_subscribe(self) -> bool:
-        """Subscribing to a topic with records would restart a deleted queue's jobs."""
-        return not self.has_topic or (self.is_topic_unused and not self.is_subscribed)
+        """A new group would run all records of a used topic. A deleted one continues after its deletion."""
+        return not self.has_topic or self.was_deleted or (self.is_topic_unused and not self.is_subscribed)
 
     @staticmethod
     def call(queue: Queue) -> Call:
         """The statement whose rows of() converts."""
-        return Call(STORED, [queue.name, queue.name, queue.group, queue.name, queue._schedule_prefix, queue.group])
+        topic, group = queue.name, queue.group
+        return Call(STORED, [topic, topic, group, topic, topic, queue._schedule_prefix, group])
 
     @classmethod
     def of(cls, rows: list[Row]) -> StoredQueue:
-        [(has_topic, is_topic_unused, is_subscribed, *settings, is_paused, schedules)] = rows
+        [(has_topic, is_topic_unused, is_subscribed, *settings, is_paused, was_deleted, schedules)] = rows
         stored = Settings(*settings)
         return cls(
             has_topic=has_topic,
@@ -106,6 +109,7 @@ class StoredQueue:
             is_subscribed=is_subscribed,
             settings=None if stored.max_attempts is None else stored,
             is_paused=bool(is_paused),
+            was_deleted=bool(was_deleted),
             schedules={name: Schedule(**fields) for name, fields in json.loads(schedules or "{}").items()},
         )
 
@@ -123,6 +127,10 @@ def compare(queue: Queue, stored: StoredQueue) -> list[Difference]:
     differences = []
     if not stored.has_topic:
         differences.append(Difference("the topic does not exist", "created the topic"))
+    elif stored.was_deleted:
+        finding = f'group "{queue.group}" was deleted, so no job runs until setup starts it again'
+        change = f'started the deleted group "{queue.group}" again, with the jobs enqueued since its deletion'
+        differences.append(Difference(finding, change))
     elif not stored.is_subscribed:
         finding = (
             f'group "{queue.group}" is not subscribed, so its jobs are not counted. A worker subscribes it, '

@@ -148,14 +148,17 @@ $$;
 --            target     an offset, 'earliest', 'latest', or an append time in the session's time zone ('2026-03-01
 --              14:00', '14:00' for today, '2 hours ago'); or '+N' or '-N', which shifts each committed offset, at most to
 --              the start or the end of its partition;
---            force      remove the group's members first; they resume at the new offset when they rejoin;
+--            force      remove the group's members first; they resume at the new offset when they rejoin. Also
+--              needed to revoke the leases of a work queue's running jobs;
 --            preview    return the result without changing anything;
 --            create_group  create the group if it does not exist, and add the topic if it does not consume it. A work
 --              queue gets no further topics.
 -- Returns:   one row per partition, in order, with the old and the new offset, and the numbers of offsets that are
---            replayed and skipped. A work queue can have both, because it settles jobs in any order.
+--            replayed and skipped. These are upper bounds on the records, because they include transaction markers, and
+--            aborted or removed records. A work queue can have both, because it settles jobs in any order. running is the
+--            number of its jobs that are interrupted, and then replayed or skipped.
 -- Example:   SELECT * FROM pgcursus.reset_offset('billing', 'orders', NULL, '14:00', preview => true);
--- Errors:    undefined_object for an unknown topic or group; object_in_use if the group has members;
+-- Errors:    undefined_object for an unknown topic or group; object_in_use for members or running jobs, without force;
 --            invalid_parameter_value for an unknown partition, a topic that the group does not consume, an offset
 --            out of range, or a shift in a partition that has records but no committed offset;
 --            serialization_failure if create_group meets a concurrent change of a topic;

@@ -252,7 +252,8 @@ $$;
 --            max_hold      how long a job may outlive the topic's retention before it is dead-lettered; initially no limit,
 --              which '-1 ms' restores. Only members of pgcursus_owner can set more than 7 days, or remove a limit;
 --            topic         subscribes the queue now, as a first take() would, so that its jobs are retained. They expire unless
---              a role that may write to the topic has done either;
+--              a role that may write to the topic has done either. A deleted queue starts again, with the jobs that were
+--              appended after its deletion;
 --            ordered       the jobs of one key run one at a time and in order, also across retries; initially false;
 --            paused        no job is delivered, while running ones can still be settled; initially false;
 --            max_running   the number of jobs that can be leased at once, across all workers and topics, 1 to 999,999;
@@ -478,7 +479,7 @@ $$;
 --            state     only the jobs in this state, as in list_jobs(); NULL: those to which the action applies;
 --            page      the next_page of the previous call; NULL: the first page.
 -- Returns:   changed    the number of jobs that this call has changed;
---            skipped    the number of selected jobs whose state does not allow the action;
+--            skipped    the number of selected jobs whose state does not allow the action, or that were cancelled already;
 --            next_page  NULL after the last page. A call changes a few hundred jobs, and may change none, so repeat it until
 --              then. Workers wait during a call, so commit before the next one.
 -- Example:   SELECT * FROM pgcursus.change_jobs('mailers', 'mails', 'retry', event_type => 'tasks.send_mail');

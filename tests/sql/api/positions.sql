@@ -98,7 +98,7 @@ SELECT remove_group('emptied') \g /dev/null
 SELECT count(*) FROM reset_offset('emptied', 't', NULL, '2') \g /dev/null
 SELECT is((SELECT array_agg("offset") FROM take('emptied', 't', 9)), '{2}', 'a_reset_brings_a_deleted_queue_back');
 SELECT configure_queue('deleted', topic => 't') \g /dev/null
-SELECT is((SELECT count(*) FROM take('deleted', 't', 9)), 3::bigint, 'until_it_is_configured_again');
+SELECT is((SELECT count(*) FROM take('deleted', 't', 9)), 0::bigint, 'configuring_it_again_repeats_no_job');
 
 -- Deleting or truncating one of several topics.
 SELECT register_group('listed', 'topics', 'old,t'), register_group('matched', 'pattern', 'o*'),

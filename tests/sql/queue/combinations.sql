@@ -73,7 +73,7 @@ SELECT publish_now('s', payload => 'x') FROM generate_series(0, 5) \g /dev/null
 SELECT acknowledge(receipt) FROM take('seek', 's', 4) WHERE "offset" IN (1, 2) \g /dev/null
 SELECT is((SELECT (r.replayed, r.skipped)::text FROM reset_offset('seek', 's', NULL, v.target, preview => true) r), v.effect,
           'a_reset_counts_settled_and_unsettled_jobs: ' || v.target)
-  FROM (VALUES ('earliest', '(2,0)'), ('2', '(1,1)'), ('latest', '(0,4)')) AS v (target, effect);
+  FROM (VALUES ('earliest', '(4,0)'), ('2', '(2,1)'), ('latest', '(0,4)')) AS v (target, effect);
 
 -- A queue overrides the retention that the topic's owner has chosen.
 CREATE ROLE queue_application IN ROLE pgcursus_reader, pgcursus_writer;

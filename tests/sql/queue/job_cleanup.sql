@@ -39,7 +39,7 @@ SELECT is(pg_temp.status(q, 'skip', 's0'), 'unknown', 'a_job_before_the_start_is
 SELECT alter_queue_offsets('created', '{skip}', '{0}', '{1}', true) \g /dev/null
 SELECT is(pg_temp.status('created', 'skip', 's0 s1'), 'unknown waiting/0', 'nor_is_one_before_an_initial_offset');
 SELECT pg_temp.take('skip', 'skip', 3), pg_temp.acknowledge('skip', 's0'), reject(pg_temp.receipt('skip', 's2'), 'no') \g /dev/null
-SELECT reset_offset('skip', 'skip', 0, '4') \g /dev/null
+SELECT reset_offset('skip', 'skip', 0, '4', force => true) \g /dev/null
 SELECT is(pg_temp.status('skip', 'skip', 's0 s1 s2 s3 s4'), 'completed unknown dead/1/no unknown waiting/0', 'a_reset_completes_no_job');
 SELECT reset_offset('skip', 'skip', 0, '3') \g /dev/null
 SELECT pg_temp.take('skip', 'skip'), pg_temp.acknowledge('skip', 's3') \g /dev/null

@@ -59,7 +59,7 @@ SELECT is(pg_temp.take('cg', 'c', 4), 'r1 r3 w2 w4', 'cancelled_jobs_leave_no_ga
 SELECT is(pg_temp.take('cg', 'c'), '', 'cancelled_jobs_are_not_delivered');
 SELECT is(pg_temp.status('cg', 'c', 'r2 w1 pending scheduled'), rtrim(repeat('cancelled/0 ', 4)), 'they_stay_cancelled');
 SELECT is(pg_temp.take('other', 'c'), 'done run dead r1 r2 r3 w1 w2 w3 w4 pending scheduled', 'other_queues_receive_them');
-SELECT reset_offset('cg', 'c', NULL, 'earliest') \g /dev/null
+SELECT reset_offset('cg', 'c', NULL, 'earliest', force => true) \g /dev/null
 SELECT is(pg_temp.take('cg', 'c'), 'done run dead r1 r3 w2 w4', 'a_reset_does_not_revive_them');
 SELECT pg_temp.wait() \g /dev/null
 SELECT ok(cancel_job('cg', 'c', pg_temp.id('w2')), 'a_job_with_an_expired_lease_can_be_cancelled');

@@ -71,7 +71,7 @@ SELECT pg_temp.clean() \g /dev/null
 SELECT is((SELECT string_agg(format('%s:%s', v.target, r.skipped), ' ')
              FROM unnest('{earliest,latest}'::text[]) AS v (target), reset_offset('g', 't', NULL, v.target, preview => true) r),
           'earliest:0 latest:1', 'a_preview_counts_the_kept_jobs_that_it_skips');
-SELECT reset_offset('g', 't', NULL, 'earliest') \g /dev/null
+SELECT reset_offset('g', 't', NULL, 'earliest', force => true) \g /dev/null
 SELECT is(pg_temp.states('g', 't', 'running'), 'waiting', 'a_reset_to_the_start_keeps_them');
 SELECT is((SELECT count FROM trim_effects('t', 0, 4)), 1::bigint, 'a_trim_counts_them_also_below_the_log_start');
 SELECT pg_temp.delete_records('t', 3) \g /dev/null

@@ -99,7 +99,7 @@ UPDATE record_batches SET record_count = 0, payloads = '{}' WHERE log_id = :othe
 SELECT pg_temp.expire() \g /dev/null
 SELECT is(pg_temp.got('ann', 9, 'h', 'u'), '3:d:2', 'removed_records_are_dropped_from_the_queue');
 SELECT is(pg_temp.left_over(), '{[3,4)}*2', 'the_lease_of_a_removed_record_is_dropped');
-SELECT take('m', 'u'), reset_offset('m', 'u', NULL, '6') \g /dev/null
+SELECT take('m', 'u'), reset_offset('m', 'u', NULL, '6', force => true) \g /dev/null
 SELECT is(pg_temp.got('ann', 9, 'm', 'u'), NULL, 'also_by_a_queue_that_begins_in_the_middle_of_them');
 UPDATE transaction_partitions SET resolved = true;
 UPDATE transaction_states SET state = 'committed';

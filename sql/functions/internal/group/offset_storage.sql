@@ -335,7 +335,7 @@ AS $$
      AND (_log_ids IS NULL OR (o.log_id, o.partition) IN (SELECT * FROM unnest(_log_ids, _partitions)))
    GROUP BY o.log_id, o.partition, g.name
       ON CONFLICT (log_id, partition, group_name)
-      DO UPDATE SET (next_offset, lost_at) = (excluded.next_offset, excluded.lost_at)
+      DO UPDATE SET (next_offset, end_offset, lost_at) = (excluded.next_offset, NULL, excluded.lost_at)
 $$;
 
 -- trim_offset_commits: housekeeping step that deletes superseded offsets, and those of deleted groups and logs.

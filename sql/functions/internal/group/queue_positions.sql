@@ -259,12 +259,12 @@ DECLARE
   _position queue_positions := first_queue_position(_group_id, _log_id, _partition, _offset);
 BEGIN
   IF _offset IS NULL AND _old.version IS NOT NULL THEN
-    INSERT INTO lost_offsets (log_id, partition, group_name, next_offset)
-    SELECT _log_id, _partition, g.name, queue_start(_group_id, _log_id, _partition)
+    INSERT INTO lost_offsets (log_id, partition, group_name, next_offset, end_offset)
+    SELECT _log_id, _partition, g.name, queue_start(_group_id, _log_id, _partition), partition_end(_log_id, _partition)
       FROM group_definitions g
      WHERE g.group_id = _group_id
         ON CONFLICT (log_id, partition, group_name)
-        DO UPDATE SET (next_offset, lost_at) = (excluded.next_offset, excluded.lost_at);
+        DO UPDATE SET (next_offset, end_offset, lost_at) = (excluded.next_offset, excluded.end_offset, excluded.lost_at);
   END IF;
   WITH unsettled AS (
     DELETE FROM queue_deliveries d

@@ -63,9 +63,21 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
   PERFORM reject_used_group(_group, format('the running sink connector "%s"', c.name))
-     FROM connector_definitions c
-    WHERE 'connect-' || c.name = _group AND c.state = 'running' AND c.config ->> 'connector.class' = 'pgcursus.FunctionSink';
+     FROM sink_of_group(_group) c
+    WHERE c.state = 'running';
 END
+$$;
+
+-- sink_of_group: returns the sink connector that keeps its offsets in a group, if there is one.
+--
+-- Tables:    connector_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.sink_of_group(_group text)
+RETURNS SETOF pgcursus_internal.connector_definitions
+LANGUAGE sql STABLE
+AS $$
+  SELECT c.*
+    FROM pgcursus_internal.connector_definitions c
+   WHERE 'connect-' || c.name = _group AND c.config ->> 'connector.class' = 'pgcursus.FunctionSink'
 $$;
 
 -- count_python_workers: the number of workers of the Python package that serve a queue in one of _topics.
@@ -82,7 +94,7 @@ AS $$
      AND l.objid::bigint = int_at(sha256(convert_to(t.name || ' ' || _group, 'UTF8')), 1) & 2147483647
 $$;
 
--- reject_used_group (private): raises group_in_use for a group that has _users.
+-- reject_used_group: raises group_in_use for a group that has _users.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reject_used_group(_group text, _users text)
 RETURNS void
 LANGUAGE sql STABLE

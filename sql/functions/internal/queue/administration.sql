@@ -75,6 +75,9 @@ BEGIN
              'durations in milliseconds.';
   END IF;
   IF configure_queue_as.topic IS NOT NULL THEN  -- taking no records sets the start offsets
+    IF EXISTS (SELECT FROM lost_offsets l WHERE l.group_name = configure_queue_as."group" AND l.log_id = _topic.log_id) THEN
+      PERFORM resume_deleted_queue(configure_queue_as."group", _topic);
+    END IF;
     _group_id := lock_queue(configure_queue_as."group", ARRAY[_topic.name]);
     -- A worker may have started the partition since the snapshot, and a second start would deliver its jobs again.
     IF _had_topic AND current_setting('transaction_isolation') <> 'read committed'
@@ -173,6 +176,22 @@ BEGIN
 END
 $$;
 
+-- resume_offset: returns the offset from which a group that has lost its position repeats nothing; NULL if it has lost none.
+--
+-- Tables:    lost_offsets (read).
+--
+-- A deleted queue has forgotten which of its jobs were completed or cancelled, so this offset is after all of them.
+CREATE OR REPLACE FUNCTION pgcursus_internal.resume_offset(_group text, _log_id bigint, _partition int)
+RETURNS bigint
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN (SELECT least(coalesce(l.end_offset, l.next_offset), partition_end(_log_id, _partition))
+            FROM lost_offsets l
+           WHERE l.log_id = _log_id AND l.partition = _partition AND l.group_name = _group);
+END
+$$;
+
 -- fail_packed_queue: reports to an SQL client that a packed topic cannot be a queue; see check_queue_topics().
 --
 -- Errors:    wrong_object_type.
@@ -183,5 +202,21 @@ AS $$
 BEGIN
   RAISE EXCEPTION USING ERRCODE = 'wrong_object_type',
     MESSAGE = format('topic "%s" cannot be used as a queue, because it has pgcursus.storage.format=packed', _topic);
+END
+$$;
+
+-- resume_deleted_queue (private): starts a registered queue at resume_offset() in the partitions where it has no position.
+--
+-- Tables:    as lock_group(), resume_offset() and reset_queue_partition().
+CREATE OR REPLACE FUNCTION pgcursus_internal.resume_deleted_queue(_group text, _topic pgcursus_internal.topic_definitions)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _queue CONSTANT group_definitions := lock_group(_group);
+BEGIN
+  PERFORM reset_queue_partition(_queue.group_id, _topic.log_id, p.number, r.next_offset)
+     FROM generate_series(0, _topic.partition_count - 1) AS p (number), resume_offset(_group, _topic.log_id, p.number) AS r (next_offset)
+    WHERE r.next_offset IS NOT NULL AND NOT EXISTS (SELECT FROM queue_position(_queue.group_id, _topic.log_id, p.number));
 END
 $$;

@@ -25,15 +25,16 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _group   pgcursus_internal.group_definitions;
-  _topic   pgcursus_internal.topic_definitions;
-  _reset   pgcursus.offset_reset;
-  _offset  bigint;
-  _shift   bigint;
-  _is_new  boolean;  -- the topic is added to the group
-  _time    pg_catalog.timestamptz;
-  _pending pg_catalog.int8multirange;  -- the offsets that the group has yet to process
-  _is_full boolean;  -- the queue runs all jobs that it still has
+  _group    pgcursus_internal.group_definitions;
+  _restored pgcursus_internal.group_definitions;
+  _topic    pgcursus_internal.topic_definitions;
+  _reset    pgcursus.offset_reset;
+  _offset   bigint;
+  _shift    bigint;
+  _is_new   boolean;  -- the topic is added to the group
+  _time     pg_catalog.timestamptz;
+  _from     bigint;   -- the group has processed the offsets below it
+  _is_full  boolean;  -- the queue runs all jobs that it still has
 BEGIN
   PERFORM authorize_administrator(_ticket, 'pgcursus.reset_offset');
   IF current_setting('transaction_isolation') <> 'read committed' THEN
@@ -63,6 +64,15 @@ BEGIN
   SELECT g.* INTO _group FROM group_definitions g WHERE g.name = reset_offset_as."group" AND g.registered;
   PERFORM FROM batch_storage_guard;
   _topic := topic_with_partition(reset_offset_as.topic, reset_offset_as.partition);
+  IF reset_offset_as.preview AND (_group.registered AND _topic.name = ANY (_group.topics)) IS NOT TRUE THEN
+    SELECT g.* INTO _restored FROM restorable_group(reset_offset_as."group", _topic.name) g;
+    IF FOUND THEN  -- as restore_group_topic() would leave it
+      _group := _restored;
+      _group.group_id := CASE WHEN _restored.registered THEN _restored.group_id END;
+      _group.registered := true;
+      _group.topics := ARRAY[_topic.name];
+    END IF;
+  END IF;
   _is_new := reset_offset_as.create_group
              AND (_group.registered IS NOT TRUE OR (_group.selector <> 'queue' AND _topic.name <> ALL (_group.topics)));
   IF _is_new THEN
@@ -105,7 +115,7 @@ BEGIN
            CASE _group.selector WHEN 'queue' THEN queue_start(_group.group_id, p.log_id, p.partition)
                                 ELSE committed_offset(_group.group_id, p.log_id, p.partition) END,
            NULL::bigint, CASE _group.selector WHEN 'queue' THEN p.earliest_offset ELSE p.log_start_offset END,
-           high_watermark(p.log_id, p.partition), NULL::bigint, NULL::bigint
+           high_watermark(p.log_id, p.partition), NULL::bigint, NULL::bigint, 0::bigint
       FROM partition_states p
      WHERE p.log_id = _topic.log_id
        AND p.partition = coalesce(reset_offset_as.partition, p.partition)
@@ -145,14 +155,18 @@ BEGIN
                          _reset.partition, _topic.name, _reset.earliest_offset, _reset.end_offset);
     END IF;
     _is_full := _reset.next_offset = _reset.earliest_offset AND reset_offset_as.target <> 'latest';
-    IF _reset.committed IS NULL THEN
-      NULL;  -- where the group would have started is unknown
-    ELSIF _group.selector = 'queue' THEN
-      SELECT c.* INTO _reset.replayed, _reset.skipped FROM count_reset_jobs(_group.group_id, _topic.log_id, _reset, _is_full) c;
-    ELSE
-      _pending := int8multirange(int8range(_reset.committed, NULL));
-      _reset.replayed := count_offsets(int8multirange(int8range(_reset.next_offset, _reset.end_offset)) - _pending);
-      _reset.skipped := count_offsets(int8multirange(int8range(_reset.earliest_offset, _reset.next_offset)) * _pending);
+    _from := coalesce(_reset.committed, resume_offset(_group.name, _topic.log_id, _reset.partition));
+    IF _group.selector = 'queue' AND _reset.committed IS NOT NULL THEN
+      SELECT c.* INTO _reset.replayed, _reset.skipped, _reset.running FROM count_reset_jobs(_group.group_id, _topic.log_id, _reset, _is_full) c;
+    ELSIF _from IS NOT NULL THEN  -- otherwise, where the group would have started is unknown
+      _reset.replayed := greatest(least(_from, _reset.end_offset) - _reset.next_offset, 0);
+      _reset.skipped := greatest(_reset.next_offset - greatest(_from, _reset.earliest_offset), 0);
+    END IF;
+    IF _reset.running > 0 AND NOT reset_offset_as.preview AND reset_offset_as.force IS NOT TRUE THEN
+      RAISE EXCEPTION USING ERRCODE = 'object_in_use',
+        MESSAGE = format('queue "%s" has %s in partition %s of topic "%s"', _group.name, counted(_reset.running, 'running job'),
+                         _reset.partition, _topic.name),
+        HINT = 'Pause the queue and let its jobs finish, or use force to interrupt them.';
     END IF;
     IF NOT reset_offset_as.preview THEN
       IF _group.selector = 'queue' THEN
@@ -170,13 +184,14 @@ BEGIN
 END
 $$;
 
--- alter_queue_offsets: sets or deletes the start offsets of a queue without members.
+-- alter_queue_offsets: sets or deletes the start offsets of a queue without members or running jobs.
 --
 -- Arguments: _topics, _partitions, _offsets  parallel arrays; a NULL partition removes the topic from the queue;
 --            _may_create  whether to create the queue if there is no group of this name.
 -- Returns:   the 1-based index of each failed element, with topic_not_found, partition_not_found or
 --            offset_out_of_range.
--- Errors:    PC001 group_not_found {group}, as check_group_empty(), and check_no_workers() for a removed topic;
+-- Errors:    PC001 group_not_found {group}, group_in_use {group, reason}; as check_group_empty(), and check_no_workers()
+--            for a removed topic;
 --            serialization_failure: try again.
 -- Tables:    group_definitions, queue_positions, queue_deliveries (written), group_members, partition_states (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.alter_queue_offsets(
@@ -225,6 +240,7 @@ BEGIN
     IF error_code IS NOT NULL THEN
       RETURN NEXT;
     ELSIF _request.partition IS NOT NULL THEN
+      PERFORM reject_used_group(_group, 'running jobs') WHERE NOT isempty(running_offsets(_g.group_id, _request.log_id, _request.partition));
       PERFORM move_queue(_g.group_id, _request.log_id, _request.partition, _request.next_offset,
                          _keeps_copies => _request.next_offset <= _request.earliest_offset);
       PERFORM ensure_queue(_group, ARRAY[_request.topic]);
@@ -280,14 +296,17 @@ BEGIN
 END
 $$;
 
--- count_reset_jobs (private): counts the jobs that a reset of a queue's partition runs again or early, and the unsettled ones that it skips.
+-- count_reset_jobs (private): counts the jobs that a reset of a queue's partition affects.
 --
 -- Arguments: _reset  with the offsets of the log and the new one; _keeps_copies  as in move_queue().
--- Tables:    job_outcomes (read), and as unsettled_offsets().
+-- Returns:   replayed  the jobs that run again or early; skipped  the unsettled ones that do not run; running  those of either
+--            kind that are leased.
+-- Tables:    job_outcomes (read), and as unsettled_offsets() and running_offsets().
 --
 -- Cancelled jobs do not run either way.
 CREATE OR REPLACE FUNCTION pgcursus_internal.count_reset_jobs(
-  _group_id bigint, _log_id bigint, _reset pgcursus.offset_reset, _keeps_copies boolean, OUT replayed bigint, OUT skipped bigint)
+  _group_id bigint, _log_id bigint, _reset pgcursus.offset_reset, _keeps_copies boolean,
+  OUT replayed bigint, OUT skipped bigint, OUT running bigint)
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
@@ -301,13 +320,29 @@ DECLARE
     SELECT coalesce(range_agg(d.offsets), '{}')
       FROM current_deliveries(_group_id, _log_id, _reset.partition) d
      WHERE d.leased_until IS NULL AND d.available_at > clock_timestamp());
+  _running   CONSTANT int8multirange := running_offsets(_group_id, _log_id, _reset.partition);
 BEGIN
+  running := count_offsets(_running);
   replayed := count_offsets(int8multirange(int8range(_reset.next_offset, _reset.end_offset)) - _pending - _cancelled)
-              + count_offsets(_delayed * int8multirange(int8range(CASE WHEN NOT _keeps_copies THEN _reset.next_offset END, NULL)));
+              + count_offsets((_delayed + _running) * int8multirange(int8range(CASE WHEN NOT _keeps_copies THEN _reset.next_offset END, NULL)));
   skipped := count_offsets(int8multirange(int8range(_reset.earliest_offset, _reset.next_offset)) * _pending - _cancelled)
              + (SELECT count(*)
                   FROM job_copies r
                  WHERE r.log_id = _log_id AND r.partition = _reset.partition AND r.group_id = _group_id
                    AND r.record_offset < _reset.earliest_offset AND NOT _keeps_copies);
+END
+$$;
+
+-- running_offsets (private): returns the offsets of a queue's running jobs in a partition.
+--
+-- Tables:    as current_deliveries() and lease_end().
+CREATE OR REPLACE FUNCTION pgcursus_internal.running_offsets(_group_id bigint, _log_id bigint, _partition int)
+RETURNS int8multirange
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN (SELECT coalesce(range_agg(d.offsets), '{}')
+            FROM current_deliveries(_group_id, _log_id, _partition) d
+           WHERE lease_end(d) > clock_timestamp());
 END
 $$;

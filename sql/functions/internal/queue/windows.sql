@@ -150,7 +150,8 @@ BEGIN
     FROM batch_storage_guard;
   IF _loss IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _loss,
-      HINT = 'Choose where it continues with reset_offset(), or call configure_queue() with the topic.';
+      HINT = 'To run the jobs published since then, call configure_queue() with the topic, or run setup for a Python queue. '
+             'To run earlier jobs too, including completed ones, call reset_offset().';
   ELSIF cardinality(_partitions) > 0 THEN
     _policy := coalesce(_policy, policy_of_queue(_queue.group_id));
     RETURN QUERY SELECT * FROM take_without_window(
