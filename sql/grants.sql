@@ -260,6 +260,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.begin_console_session, pgcursus_internal.console_session_exists, pgcursus_internal.end_console_session
 '),
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
+  pgcursus_internal.delete_shown_topic, pgcursus_internal.truncate_shown_topic, pgcursus_internal.delete_shown_bucket,
   pgcursus_internal.show_queues, pgcursus_internal.show_queue, pgcursus_internal.show_jobs, pgcursus_internal.find_dead_letter_topic,
   pgcursus_internal.show_dead_letters, pgcursus_internal.show_job,
   pgcursus_internal.change_client_jobs, pgcursus_internal.pause_queue, pgcursus_internal.limit_queue,

@@ -31,13 +31,13 @@
 #define MAX_PAUSE_US 120000000
 #define MAX_VITAL_PAUSE_US 10000000
 
-static CONTROL_STATEMENT(stats_groups,
-                         .base.sql =
-                             "SELECT \"group\", topic, partition, lag, waits_seconds, total, "
-                             "held_seconds, is_unattended,"
-                             " is_detail FROM pgcursus_internal.group_lag_stats($1)",
-                         .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT,
-                         .is_read_only = true);
+static CONTROL_STATEMENT(
+    stats_groups,
+    .base.sql =
+        "SELECT \"group\", topic, partition, lag, waits_seconds, total, "
+        "held_seconds, is_unattended,"
+        " is_detail, is_lag_uncertain FROM pgcursus_internal.group_lag_stats($1)",
+    .base.types = {DB_INT4}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(stats_summaries,
                          .base.sql =
                              "SELECT \"group\", type, state, members, assigned, waiting,"
@@ -155,7 +155,8 @@ static void read_groups(struct stats *stats, const PGresult *rows) {
                                        .waits_seconds = db_get_float8(rows, row, 4),
                                        .held_seconds = db_get_float8(rows, row, 6),
                                        .is_unattended = db_get_bool(rows, row, 7),
-                                       .is_detail = db_get_bool(rows, row, 8)};
+                                       .is_detail = db_get_bool(rows, row, 8),
+                                       .is_lag_uncertain = db_get_bool(rows, row, 9)};
   }
   stats->results.groups = groups;
   stats->results.group_count = (size_t)count;

@@ -25,6 +25,7 @@ struct stats_group {
   double held_seconds;  /* how long a queue has held back retention or compaction; 0: it does not */
   bool is_unattended;   /* the group has no active consumer; see group_lag_stats() */
   bool is_detail;       /* false: it is beyond the limit, but an alert could look for it */
+  bool is_lag_uncertain; /* the group has no committed offset here */
 };
 
 enum stats_traffic { TRAFFIC_RECORDS_IN, TRAFFIC_RECORDS_OUT, TRAFFIC_BYTES_OUT, TRAFFIC_COUNT };

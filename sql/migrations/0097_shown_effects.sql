@@ -13,3 +13,6 @@ ALTER TABLE pgcursus_internal.lost_offsets ADD COLUMN end_offset bigint;
 COMMENT ON COLUMN pgcursus_internal.lost_offsets.end_offset IS
   'For a queue, the log end offset when it lost its jobs. NULL for another group, and after a deletion by 0.6.0 or earlier.';
 
+DELETE FROM pgcursus_internal.recent_figures;
+ALTER TYPE pgcursus_internal.group_figures ADD ATTRIBUTE uncertain_lag bigint;
+COMMENT ON COLUMN pgcursus_internal.group_figures.uncertain_lag IS 'The part of lag that is in partitions without a committed offset.';

@@ -18,7 +18,8 @@ SELECT x."group",
                             THEN pgcursus_internal.visible_unread_time((SELECT pgcursus_internal.caller_ticket()), t.name, x.partition,
                                                                        greatest(done.committed, f.earliest_offset)) END
                 OFFSET 0) u (since)
-         WHERE u.since IS NOT NULL) AS oldest_unread_age
+         WHERE u.since IS NOT NULL) AS oldest_unread_age,
+       g.selector <> 'queue' AND done.committed IS NULL AND f.earliest_offset < p.end_offset AS is_lag_uncertain
   FROM pgcursus_internal.group_definitions g
   CROSS JOIN LATERAL (
     -- The owners and a queue's jobs are looked up once per group, and only for a row that the query uses. unnest() in the select list

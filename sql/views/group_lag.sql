@@ -18,6 +18,8 @@
 --   oldest_unread_age  time since the oldest unread record was appended; NULL if there is none. Markers and aborted
 --                      records do not count. In remote storage, the age of the record's block. For a queue, the time
 --                      since oldest_waiting_at in the view queues
+--   is_lag_uncertain   the group has no committed offset here, so its consumers may be anywhere. lag and oldest_unread_age
+--                      then cover all retained records
 CREATE OR REPLACE VIEW pgcursus.group_lag WITH (security_barrier) AS
 SELECT v.*
   FROM pgcursus_internal.every_group_lag v

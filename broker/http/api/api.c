@@ -487,6 +487,7 @@ static const char *read_value(const struct api_parameter *parameter, Oid type, c
   if (!text_is_utf8(value->bytes)) return "must be UTF-8 without NUL";
   if (parameter->is_new_name && text_trim(value->bytes).length != value->bytes.length)
     return "must not begin or end with white space";
+  if (parameter->convert) return parameter->convert(arena, &value->bytes);
   if (type == DB_BOOL) {
     value->number = strcasecmp(text, "true") == 0;
     return value->number || strcasecmp(text, "false") == 0 ? NULL : "must be true or false";

@@ -31,6 +31,8 @@ struct api_parameter {
   Oid type;                            /* for routes without a statement; 0: text */
   int64_t minimum, maximum, otherwise; /* for numbers; maximum 0: unbounded */
   bool has_default;                    /* use `otherwise` when omitted */
+  /* For text with a structure. It may replace the text, and returns NULL or why that is invalid. */
+  const char *(*convert)(struct arena *arena, struct slice *text);
 };
 
 struct api_route {

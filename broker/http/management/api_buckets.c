@@ -24,6 +24,10 @@ static CONTROL_STATEMENT(bucket_deletion_effects,
                          .base.sql = "SELECT * FROM pgcursus_internal.bucket_deletion_effects($1)",
                          .base.types = {DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true, .is_exclusive = true);
+static CONTROL_STATEMENT(delete_bucket,
+                         .base.sql = "SELECT pgcursus_internal.delete_shown_bucket($1,$2::jsonb)",
+                         .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .audit = {"delete_bucket", "bucket", 1});
 static CONTROL_STATEMENT(show_key_history,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_key_history($1,$2)",
                          .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_SNAPSHOT,
@@ -131,10 +135,6 @@ static void create_bucket(struct api_call *call) {
   buckets_create(&call->request, api_text(call, "bucket"), (int32_t)api_number(call, "max_history"),
                  (int32_t)api_number(call, "max_value_bytes"), api_number(call, "ttl_ms"),
                  api_respond_empty);
-}
-
-static void delete_bucket(struct api_call *call) {
-  if (authorize(call)) buckets_delete(&call->request, api_text(call, "bucket"), api_respond_empty);
 }
 
 static void create_store(struct api_call *call) {
@@ -258,8 +258,10 @@ const struct api_route bucket_routes[] = {
      "/buckets/{bucket}",
      {OPERATION_DELETE_BUCKET},
      "Deletes a bucket with all its keys.",
-     {BUCKET},
-     .handle = delete_bucket},
+     {BUCKET, SHOWN},
+     .statement = &delete_bucket,
+     .handle = run_statement,
+     .is_silent = true},
     {"GET",
      "/buckets/{bucket}/effects/delete",
      {OPERATION_DELETE_BUCKET},

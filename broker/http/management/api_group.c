@@ -24,11 +24,14 @@ static CONTROL_STATEMENT(show_group, .base.sql = "SELECT * FROM pgcursus_interna
 
 static CONTROL_STATEMENT(
     reset_group_offsets,
-    .base.sql = "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6,$7)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL, DB_BOOL},
+    .base.sql =
+        "SELECT * FROM pgcursus_internal.reset_group_offsets($1,$2,$3,$4,$5,$6,$7,$8::jsonb)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_INT4, DB_TEXT, DB_BOOL, DB_BOOL, DB_BOOL, DB_TEXT},
     .isolation = CONTROL_READ_COMMITTED, .audit = {"reset_offset", "group", 1});
-static CONTROL_STATEMENT(drop_group, .base.sql = "SELECT pgcursus_internal.delete_group($1, $2)",
-                         .base.types = {DB_TEXT, DB_BOOL}, .isolation = CONTROL_READ_COMMITTED,
+static CONTROL_STATEMENT(drop_group,
+                         .base.sql = "SELECT pgcursus_internal.delete_group($1,$2,$3::jsonb)",
+                         .base.types = {DB_TEXT, DB_BOOL, DB_TEXT},
+                         .isolation = CONTROL_READ_COMMITTED,
                          .audit = {"delete_group", "group", 1});
 
 /* ------------------------------------------------------------------ lists */
@@ -211,14 +214,17 @@ const struct api_route group_routes[] = {
     {"GET",
      "/groups",
      {OPERATION_LIST_GROUPS},
-     "Lists consumer groups, highest lag first. In a large installation, that lag is up to two "
+     "Lists consumer groups, highest lag first. Lag in partitions without a committed offset only "
+     "breaks ties. In a large installation, that lag is up to two "
      "minutes old, unless the list is sorted by name.",
      {GROUP_LIST_PARAMETERS,
       OPTIONAL("type", "`classic`, `consumer`, `streams`, `share`, `crs2` or `sql`")},
      .handle = list_groups,
      .list = "groups",
-     .response = "`groups`, each with `type`, `state`, `topics`, `members`, `lag` and "
-                 "`oldest_unread_at`, the time of its oldest unread record; and `is_end`. Groups "
+     .response = "`groups`, each with `type`, `state`, `topics`, `members`, `lag`, "
+                 "`oldest_unread_at`, the time of its oldest unread record or available job, and "
+                 "`is_lag_uncertain`, "
+                 "as in the SQL view `group_lag`; and `is_end`. Groups "
                  "and topics that the client may not describe are omitted."},
     {"GET",
      "/groups/{group}",
@@ -229,7 +235,8 @@ const struct api_route group_routes[] = {
      .response =
          "The group as in the SQL view `groups`, with `partition_details` as in `group_lag` "
          "and `member_list` as in `members`. A partition's `oldest_unread_age` is given as "
-         "`oldest_unread_seconds`. Topics that the client may not describe are "
+         "`oldest_unread_seconds`. `connector` is the sink that uses the group, or `null`. Topics "
+         "that the client may not describe are "
          "omitted."},
     {"GET",
      "/groups/{group}/history",
@@ -247,19 +254,23 @@ const struct api_route group_routes[] = {
       REQUIRED(
           "target",
           "`earliest`, `latest`, an offset, a timestamp, or `+N` or `-N` to shift the offsets"),
-      OPTIONAL("force", "Reset even if the group has active members; they must rejoin",
+      OPTIONAL("force",
+               "Reset even if the group has members, which must rejoin, or running jobs, which are "
+               "interrupted",
                .has_default = true),
       OPTIONAL("preview", "Return the new offsets without changing anything", .has_default = true),
       OPTIONAL("create", "Create the group, or add the topic to it, if necessary",
-               .has_default = true)},
+               .has_default = true),
+      SHOWN},
      .statement = &reset_group_offsets,
-     .list = "partitions"},
+     .response = "`partitions`, with the rows of `reset_offset()`, and their sums as " EFFECTS},
     {"DELETE",
      "/groups/{group}",
      {OPERATION_DELETE_GROUP},
      "Deletes an empty group and its committed offsets.",
      {REQUIRED("group", "Group name"),
-      OPTIONAL("force", "Also delete a queue that has workers or jobs", .has_default = true)},
+      OPTIONAL("force", "Also delete a queue that has workers or jobs", .has_default = true),
+      SHOWN},
      .statement = &drop_group,
      .is_silent = true},
     {0},

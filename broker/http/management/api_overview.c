@@ -115,6 +115,13 @@ static size_t count_groups(const struct stats_results *stats) {
   return count;
 }
 
+static bool has_uncertain_lag(const struct stats_results *stats) {
+  for (size_t i = 0; i < stats->group_count; i++) {
+    if (stats->groups[i].is_lag_uncertain) return true;
+  }
+  return false;
+}
+
 static void append_totals(struct buffer *out, const struct stats_results *stats) {
   if (stats == NULL) {
     buffer_append_text(out, "\"totals\":null,");
@@ -130,10 +137,11 @@ static void append_totals(struct buffer *out, const struct stats_results *stats)
       out,
       "\"totals\":{\"topics\":%zu,\"partitions\":%lld,\"records\":%lld,\"bytes\":%lld,"
       "\"groups\":%zu,\"database_bytes\":%lld,\"connections\":%d,\"max_connections\":%d,"
-      "\"age_seconds\":%.1f},",
+      "\"age_seconds\":%.1f,\"is_lag_uncertain\":%s},",
       stats->topic_count, (long long)partitions, (long long)records, (long long)bytes,
       count_groups(stats), (long long)stats->server.database_bytes, stats->server.connections,
-      stats->server.connections_maximum, (double)(clock_monotonic_us() - stats->taken_us) / 1e6);
+      stats->server.connections_maximum, (double)(clock_monotonic_us() - stats->taken_us) / 1e6,
+      has_uncertain_lag(stats) ? "true" : "false");
 }
 
 /* A top-N list in descending order. */
@@ -143,6 +151,7 @@ struct top {
     const struct stats_topic *topic;
     const struct stats_group *group;
     double waits_seconds;
+    bool is_lag_uncertain;
     const struct stats_dead_letters *queue;
   } rows[LIST_LENGTH];
   unsigned count;
@@ -181,14 +190,19 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
   for (size_t i = 0; i < stats->group_count;) {
     const struct stats_group *first = &stats->groups[i], *row = first;
     double lag = 0, waits = 0;
+    bool is_uncertain = false;
     for (; i < stats->group_count && strcmp(row->group, first->group) == 0 &&
            strcmp(row->topic, first->topic) == 0;
          row = &stats->groups[++i]) {
       lag += (double)row->lag;
+      is_uncertain |= row->is_lag_uncertain;
       if (row->waits_seconds > waits) waits = row->waits_seconds;
     }
     if (lag > 0)
-      top_add(&top, (struct top_row){.size = lag, .group = first, .waits_seconds = waits});
+      top_add(&top, (struct top_row){.size = lag,
+                                     .group = first,
+                                     .waits_seconds = waits,
+                                     .is_lag_uncertain = is_uncertain});
   }
   buffer_append_text(out, "\"lagging_groups\":[");
   for (unsigned i = 0; i < top.count; i++) {
@@ -197,8 +211,9 @@ static void append_behind(struct buffer *out, const struct stats_results *stats)
     text_append_json_string(out, slice_text(group->group));
     buffer_append_text(out, ",\"topic\":");
     text_append_json_string(out, slice_text(group->topic));
-    buffer_append_format(out, ",\"lag\":%.0f,\"lag_seconds\":%.0f}", top.rows[i].size,
-                         top.rows[i].waits_seconds);
+    buffer_append_format(out, ",\"lag\":%.0f,\"lag_seconds\":%.0f,\"is_lag_uncertain\":%s}",
+                         top.rows[i].size, top.rows[i].waits_seconds,
+                         top.rows[i].is_lag_uncertain ? "true" : "false");
   }
   buffer_append_text(out, "],");
 }

@@ -294,14 +294,14 @@ static void change_jobs(struct api_call *call) {
   OPTIONAL("task", "Only the jobs with this event type, which is the task of a Python job")
 #define QUEUE_AND_TOPIC \
   REQUIRED("group", "Queue name"), REQUIRED("topic", "A topic that the queue consumes")
-#define SELECTION                                                                             \
-  QUEUE_AND_TOPIC, OPTIONAL("ids", "An array of up to 100 job IDs, as numbers or strings"),   \
-      OPTIONAL("task", "Instead of `ids`: the jobs with this event type"),                    \
-      OPTIONAL("all", "`true` instead of `ids`: the jobs of all tasks", .type = DB_BOOL),     \
-      OPTIONAL("state", "Only the jobs in this state"),                                       \
-      OPTIONAL("page",                                                                        \
-               "`next_page` from the previous response. For all dead jobs, `letters:OFFSET` " \
-               "selects those before an offset of the dead-letter topic")
+#define SELECTION                                                                               \
+  QUEUE_AND_TOPIC, OPTIONAL("ids", "An array of up to 100 job IDs, as numbers or strings"),     \
+      OPTIONAL("task", "Instead of `ids`: the jobs with this event type"),                      \
+      OPTIONAL("all", "`true` instead of `ids`: the jobs of all tasks", .type = DB_BOOL),       \
+      OPTIONAL("state", "Only the jobs in this state"),                                         \
+      OPTIONAL("page",                                                                          \
+               "`next_page` from the previous response. With `ids` or `all`, `letters:OFFSET` " \
+               "selects only the dead jobs before an offset of the dead-letter topic")
 #define CHANGES                                                                             \
   "`changed` and `skipped`, the numbers of jobs; `jobs`, with `id`, `is_done` and the new " \
   "`state` for each of `ids`; and `next_page`. Repeat the request until that is `null`."
@@ -316,7 +316,8 @@ const struct api_route queue_routes[] = {
      .handle = list_queues,
      .list = "queues",
      .response =
-         "`queues`, each with `is_paused`, `is_ordered`, and `states`, the number of jobs that are "
+         "`queues`, each with `is_paused`, `is_ordered`, `max_running`, and `states`, the number "
+         "of jobs that are "
          "`scheduled`, `waiting`, `running` and `retrying`. As in the metrics, `waiting` is the "
          "number available to workers, including retries that are due, `in_flight` the number "
          "leased, and `delayed` the number in a backoff. `dead_letters` is a lower bound if "
@@ -328,7 +329,8 @@ const struct api_route queue_routes[] = {
      "Describes a work queue.",
      {REQUIRED("group", "Queue name")},
      .handle = describe_queue,
-     .response = "`is_paused`, `is_ordered`, `topic_details` with the same counts for each topic, "
+     .response = "`is_paused`, `is_ordered`, `max_running`, the number of `python_workers`, "
+                 "`topic_details` with the same counts for each topic, "
                  "`member_list`, and with DescribeConfigs the `policy`, which has the retry "
                  "settings and `max_running`."},
     {"POST",
@@ -389,6 +391,7 @@ const struct api_route queue_routes[] = {
      .is_metered = true,
      .handle = describe_job,
      .response = "The same members as in the list, `metadata`, `headers`, `failed_at`, "
+                 "`dead_letter_offset`, "
                  "`is_discarded`, and 65,536 characters of "
                  "the `key` and `payload`. If the topic no longer has the record, `timestamp` and "
                  "the record's other members are `null`, "

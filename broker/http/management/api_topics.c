@@ -385,14 +385,21 @@ void api_change_topic(struct api_call *call) {
   save(call, TOPIC_ALTER, api_number(call, "force"), shown);
 }
 
+static CONTROL_STATEMENT(delete_topic,
+                         .base.sql = "SELECT pgcursus_internal.delete_shown_topic($1,$2::jsonb)",
+                         .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .audit = {"delete_topic", "topic", 1});
+static CONTROL_STATEMENT(
+    truncate_topic, .base.sql = "SELECT pgcursus_internal.truncate_shown_topic($1,$2,$3,$4::jsonb)",
+    .base.types = {DB_TEXT, DB_INT8, DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .audit = {"truncate_topic", "topic", 1});
+
 void api_delete_topic(struct api_call *call) {
-  topic_definitions_delete(&call->request, api_text(call, "topic"), false, on_topic_changed);
+  request_query(&call->request, &delete_topic, call->values, on_topic_changed);
 }
 
 void api_truncate_topic(struct api_call *call) {
-  topic_definitions_truncate(&call->request, api_text(call, "topic"),
-                             (uint64_t)api_number(call, "expected_revision"),
-                             api_text(call, "expected_instance"), on_topic_changed);
+  request_query(&call->request, &truncate_topic, call->values, on_topic_changed);
 }
 
 struct trim {

@@ -48,7 +48,8 @@ static const struct api_route api_routes[] = {
                  "`times` and one array per series (`null` where unknown). Administrators also get "
                  "`warnings`, the `largest` topics, `lagging_groups`, the groups with the "
                  "highest lag, and `dead_letters`, with the five `queues` that have the most and "
-                 "`total_queues`, the number that have any."},
+                 "`total_queues`, the number that have any. `totals` and each lagging group have "
+                 "`is_lag_uncertain`, as in the SQL view `group_lag`."},
 
     {"GET",
      "/topics",
@@ -107,7 +108,7 @@ static const struct api_route api_routes[] = {
      "/topics/{topic}",
      {OPERATION_DELETE_TOPIC},
      "Deletes a topic with all its records.",
-     {REQUIRED("topic", "Topic name")},
+     {REQUIRED("topic", "Topic name"), SHOWN},
      .handle = api_delete_topic},
     {"POST",
      "/topics/{topic}/truncate",
@@ -119,7 +120,8 @@ static const struct api_route api_routes[] = {
                .type = DB_INT8, .minimum = 1),
       OPTIONAL("expected_instance",
                "The topic's `instance_id`, so that a later topic of the same name is not "
-               "truncated. A retry then succeeds, and removes nothing")},
+               "truncated. A retry then succeeds, and removes nothing"),
+      SHOWN},
      .handle = api_truncate_topic},
     {"POST",
      "/topics/{topic}/trim",

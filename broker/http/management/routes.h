@@ -33,6 +33,14 @@ struct slice api_configured_users(struct request *request);
 /* The response of a route that previews a deletion. */
 #define EFFECTS "`effects`, each with a `kind`, a `name`, a `count`, a `message` and `needs_force`."
 
+/* The parameter with which a change is bounded by its preview; see check_effects_shown(). */
+#define SHOWN                                                                                    \
+  OPTIONAL("shown",                                                                              \
+           "The `effects` of the preview. The request fails with `effects_changed` if it would " \
+           "do more",                                                                            \
+           .convert = api_convert_shown)
+const char *api_convert_shown(struct arena *arena, struct slice *text);
+
 /* For a list whose response also has `total`. */
 #define PAGE_PARAMETERS                                                                          \
   OPTIONAL("limit", "Maximum number of results", .type = DB_INT8, .minimum = 1, .maximum = 1000, \

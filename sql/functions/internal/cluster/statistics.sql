@@ -127,12 +127,13 @@ $$;
 --            held_seconds   how long a queue's unsettled jobs have held back retention or compaction, or 0;
 --            is_unattended  whether records are waiting although the group has no member and has made no progress for two
 --                           minutes. Progress and running jobs count because SQL and REST consumers are not members;
---            is_detail      the row is among the _max_count.
+--            is_detail      the row is among the _max_count;
+--            is_lag_uncertain  as in the view group_lag.
 -- Tables:    topic_definitions, and as first_unread_time() and the views group_lag, groups and queues (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_lag_stats(_max_count int)
 RETURNS TABLE (
   "group" text, topic text, partition int, lag bigint, waits_seconds float8, total bigint, held_seconds float8,
-  is_unattended boolean, is_detail boolean)
+  is_unattended boolean, is_detail boolean, is_lag_uncertain boolean)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -153,7 +154,7 @@ AS $$
                      -- In an ordered queue, the waiting jobs may have the key of a job in a backoff.
                      AND (coalesce(q.delayed, 0) = 0 OR (SELECT NOT p.is_ordered FROM queue_policy(l."group") p))
            END AS is_unattended,
-           l.rank <= _max_count AS is_detail
+           l.rank <= _max_count AS is_detail, l.is_lag_uncertain
       FROM (SELECT g.*, count(*) OVER () AS total, max(g.committed_at) OVER (PARTITION BY g."group") AS active_at,
                    row_number() OVER (ORDER BY g.lag DESC, g."group", g.topic, g.partition) AS rank
               FROM every_group_lag g) l
@@ -167,11 +168,11 @@ AS $$
         OFFSET 0) s (is_stalled)
      WHERE l.rank <= _max_count OR l.lag > 0
   ), ranked AS (
-    SELECT m.*, row_number() OVER (PARTITION BY m."group", m.topic ORDER BY m.waits_seconds DESC) = 1 AS waits_longest,
+    SELECT m.*, row_number() OVER (PARTITION BY m."group", m.topic, m.is_lag_uncertain ORDER BY m.waits_seconds DESC) = 1 AS waits_longest,
            row_number() OVER (PARTITION BY m."group", m.topic ORDER BY m.held_seconds DESC) = 1 AS holds_longest
       FROM measured m
   )
-  SELECT r."group", r.topic, r.partition, r.lag, r.waits_seconds, r.total, r.held_seconds, r.is_unattended, r.is_detail
+  SELECT r."group", r.topic, r.partition, r.lag, r.waits_seconds, r.total, r.held_seconds, r.is_unattended, r.is_detail, r.is_lag_uncertain
     FROM ranked r
    WHERE r.is_detail OR r.waits_longest OR r.holds_longest AND r.held_seconds > 0
    ORDER BY r."group", r.topic, r.partition

@@ -1,4 +1,4 @@
--- What deleting a topic, its records, a group or a bucket would destroy.
+-- What deleting a topic, its records, a group or a bucket would destroy, and what an offset reset would repeat or skip.
 --
 -- Problem
 --   A topic's name does not tell an operator that schedules publish to it, that a queue has not finished its jobs, or that the
@@ -6,20 +6,19 @@
 --
 -- Design
 --   Each operation has one function, which returns its effects as rows with a sentence each. An effect with needs_force makes the
---   operation fail unless the caller insists. The preview of an offset reset is that of reset_offset(), and that of an ACL entry is
---   in rights_probes.sql.
+--   operation fail unless the caller insists. The operations in shown_changes.sql call the same functions under their locks. The
+--   preview of a change of rights is in topic/rights_probes.sql.
 --
 -- Invariants
---   * The functions that return effects change nothing.
---   * delete_group() refuses exactly if group_deletion_effects() has a row with needs_force, as of the group's lock.
+--   * These functions change nothing.
 
 -- topic_deletion_effects: returns what deleting a topic destroys.
 --
 -- Arguments: _truncates  the topic is truncated instead, which keeps its schedules.
 -- Returns:   kind  records, delayed, schedule, jobs, offsets or wal; name  of the schedule or group; count  of the records or jobs.
 -- Errors:    PC001 topic_not_found {topic}.
--- Tables:    topic_definitions, partition_states, delayed_records, schedule_definitions, group_definitions (read), and as job_effects() and
---            the view current_log_ends.
+-- Tables:    topic_definitions, partition_states, delayed_records, schedule_definitions, group_definitions (read), and as job_effects(),
+--            unrelayed_records() and the view current_log_ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.topic_deletion_effects(_topic text, _truncates boolean)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -32,7 +31,8 @@ DECLARE
 BEGIN
   RETURN QUERY
   SELECT 'records', NULL, r.count, format('Topic "%s" loses up to %s.', _topic, counted(r.count, 'record')), false
-    FROM (SELECT sum(partition_end(p.log_id, p.partition) - p.log_start_offset)::bigint AS count
+    FROM (SELECT sum(partition_end(p.log_id, p.partition) - p.log_start_offset
+                     + (SELECT count(*) FROM unrelayed_records(p.log_id, p.partition)))::bigint AS count
             FROM partition_states p
            WHERE p.log_id = _found.log_id) r
    WHERE r.count > 0;
@@ -130,12 +130,13 @@ BEGIN
 END
 $$;
 
--- group_deletion_effects: returns what deleting a group destroys or interrupts, apart from its offsets. Only a queue has such effects.
+-- group_deletion_effects: returns what deleting a group destroys or interrupts, and how its consumers can start again.
 --
--- Returns:   kind  workers, jobs or schedule; name  of the queue or schedule; count  of the workers or jobs.
--- Errors:    PC001 group_not_found {group}; as check_no_running_sink().
--- Tables:    group_definitions, topic_definitions, schedule_definitions (read), and as live_members(), count_python_workers()
---            and job_effects().
+-- Returns:   kind  workers, jobs, schedule or restart for a queue, and otherwise offsets, connector or restart;
+--            name  of the group, schedule or connector; count  of the workers, jobs or partitions.
+-- Errors:    PC001 group_not_found {group}, group_in_use {group, reason}; as check_no_running_sink().
+-- Tables:    group_definitions, topic_definitions, schedule_definitions (read), and as live_members(), count_python_workers(),
+--            job_effects() and offset_effects().
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_deletion_effects(_group text)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -154,6 +155,8 @@ BEGIN
   END IF;
   PERFORM check_no_running_sink(_group);
   IF _queue.selector <> 'queue' THEN
+    PERFORM reject_used_group(_group, 'active members') WHERE EXISTS (SELECT FROM live_members(_queue.group_id));
+    RETURN QUERY SELECT e.* FROM offset_effects(_queue) e;
     RETURN;
   END IF;
   _workers := (SELECT count(*) FROM live_members(_queue.group_id)) + count_python_workers(_group, _queue.topics);
@@ -166,30 +169,33 @@ BEGIN
     JOIN schedule_definitions s USING (topic_id)
    WHERE t.name = ANY (_queue.topics)
    ORDER BY s.name;
+  RETURN QUERY
+  SELECT 'restart', _group, NULL::bigint,
+         'Workers that use Python, SQL or the REST API then fail. To start the queue again with the jobs published after its deletion, '
+         'run "python -m pgcursus setup", or call configure_queue() with its topic. A Kafka share consumer starts a new queue.', false
+   WHERE EXISTS (SELECT FROM topic_definitions t, generate_series(0, t.partition_count - 1) n, queue_position(_queue.group_id, t.log_id, n)
+                  WHERE t.name = ANY (_queue.topics));
 END
 $$;
 
--- delete_group: deletes a group for the console and the CLI.
+-- reset_effects: sums up the result of reset_offset() for a topic.
 --
--- Arguments: _force  also delete a queue that has workers or jobs.
--- Errors:    PC001 needs_force {reason}; as remove_group().
--- Tables:    as group_deletion_effects() and remove_group().
-CREATE OR REPLACE FUNCTION pgcursus_internal.delete_group(_group text, _force boolean)
-RETURNS void
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET client_min_messages = warning SET debug_print_plan = off
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+-- Returns:   kind  replayed, skipped or running; name  of the topic; count  of the offsets or running jobs.
+-- Tables:    group_definitions (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.reset_effects(_group text, _topic text, _resets pgcursus.offset_reset[])
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE
 AS $$
+DECLARE
+  _noun CONSTANT text := coalesce((SELECT 'job' FROM group_definitions g WHERE g.name = _group AND g.selector = 'queue'), 'record');
 BEGIN
-  PERFORM lock_group(_group);
-  IF _force IS NOT TRUE THEN
-    PERFORM raise_error('needs_force', jsonb_build_object('reason', rtrim(left(string_agg(e.message, ' '), 800), '.')))
-       FROM group_deletion_effects(_group) e
-      WHERE e.needs_force
-     HAVING count(*) > 0;
-  END IF;
-  PERFORM remove_group(_group, _stops_workers => _force);
+  RETURN QUERY
+  SELECT e.kind, _topic, e.count, format(e.message, counted(e.count, e.noun), _topic), e.kind = 'running'
+    FROM (SELECT sum(r.replayed)::bigint, sum(r.skipped)::bigint, sum(r.running)::bigint FROM unnest(_resets) r) s (replayed, skipped, running)
+   CROSS JOIN LATERAL (VALUES ('replayed', s.replayed, _noun, 'The reset replays up to %s of topic "%s".'),
+                              ('skipped', s.skipped, _noun, 'The reset skips up to %s of topic "%s".'),
+                              ('running', s.running, 'running job', 'The reset interrupts %s of topic "%s".')) AS e (kind, count, noun, message)
+   WHERE e.count > 0;
 END
 $$;
 
@@ -210,6 +216,35 @@ BEGIN
     PERFORM raise_error('topic_not_found', jsonb_build_object('topic', _topic));
   END IF;
   RETURN _found;
+END
+$$;
+
+-- offset_effects (private): returns the effects of deleting a group that is not a queue.
+--
+-- Tables:    as the view group_lag and sink_of_group().
+CREATE OR REPLACE FUNCTION pgcursus_internal.offset_effects(_group pgcursus_internal.group_definitions)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _name       CONSTANT text := _group.name;
+  _partitions CONSTANT bigint := (SELECT count(l.committed) FROM every_group_lag l WHERE l."group" = _name);
+  _sink       CONSTANT text := (SELECT c.name FROM sink_of_group(_name) c);
+  _remedy     CONSTANT text := 'until the offsets are set again with "pgcursus group seek GROUP TOPIC" or reset_offset()';
+BEGIN
+  IF _partitions = 0 THEN
+    RETURN;
+  END IF;
+  RETURN QUERY
+  SELECT 'offsets', _name, _partitions, format('Group "%s" loses its committed offsets in %s.', _name, counted(_partitions, 'partition')), false
+   UNION ALL
+  SELECT 'connector', _sink, NULL,
+         format('Sink connector "%s" then fails %s. If it is created again instead, it receives all records again.', _sink, _remedy), false
+   WHERE _sink IS NOT NULL
+   UNION ALL
+  SELECT 'restart', _name, NULL,
+         format('consume() then fails %s. Other consumers start a new group, where their auto.offset.reset says.', _remedy), false
+   WHERE _sink IS NULL;
 END
 $$;
 

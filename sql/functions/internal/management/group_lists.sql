@@ -20,8 +20,8 @@
 --            _hidden  comma-separated topics that are left out of all columns, or NULL;
 --            _lists_partial  whether groups that have such a topic are listed;
 --            _search  a substring of the name, or NULL; _type  as in the view groups, or NULL;
---            _by_name  sort by name instead of by descending lag; _skip, _max_count  the page.
--- Returns:   lag to committed_at  as in the type group_figures;
+--            _by_name  sort by name instead of by descending lag, in which uncertain lag only breaks ties; _skip, _max_count  the page.
+-- Returns:   lag to committed_at  as in the type group_figures; is_lag_uncertain  as in the view group_lag, for any partition;
 --            total  the number of groups on all pages.
 -- Tables:    as page_of_groups() and the view groups.
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_groups(
@@ -29,7 +29,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_groups(
   _lists_partial boolean DEFAULT false)
 RETURNS TABLE (
   "group" text, type text, state text, protocol_type text, members bigint, topics json, partitions bigint, lag bigint,
-  oldest_unread_at timestamptz, committed bigint, committed_at timestamptz, total bigint)
+  oldest_unread_at timestamptz, committed bigint, committed_at timestamptz, is_lag_uncertain boolean, total bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -40,7 +40,7 @@ AS $$
               THEN (SELECT count(*) FROM every_group_lag l
                      WHERE l."group" = g."group" AND l.topic <> ALL (string_to_array(_hidden, ',')))
               ELSE g.partitions END,
-         f.lag, f.oldest_unread_at, f.committed, f.committed_at, p.total
+         f.lag, f.oldest_unread_at, f.committed, f.committed_at, f.uncertain_lag > 0, p.total
     FROM page_of_groups(_names, _hidden, _search, _by_name, _skip, _max_count, _type, _lists_partial) p
    CROSS JOIN LATERAL unnest(p.page) WITH ORDINALITY f
     JOIN every_group g ON g."group" = f.name
@@ -56,7 +56,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_queues(
   _names text[], _hidden text, _search text, _by_name boolean, _skip int, _max_count int, _lists_partial boolean DEFAULT false)
 RETURNS TABLE (
   "group" text, members bigint, topics json, waiting bigint, in_flight bigint, delayed bigint, scheduled bigint,
-  dead_letters bigint, has_more_dead_letters boolean, states json, is_paused boolean, is_ordered boolean,
+  dead_letters bigint, has_more_dead_letters boolean, states json, is_paused boolean, is_ordered boolean, max_running int,
   oldest_unread_at timestamptz, oldest_waiting_at timestamptz, total bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -65,7 +65,7 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
   SELECT g."group", g.members, visible_topics(g.topics, _hidden),
          f.available, f.running, f.delayed, f.scheduled, f.dead_letters, f.has_more_dead_letters,
-         job_counts(f.scheduled, f.waiting, f.running, f.retrying), q.is_paused, q.is_ordered,
+         job_counts(f.scheduled, f.waiting, f.running, f.retrying), q.is_paused, q.is_ordered, q.max_running,
          f.oldest_unread_at, f.oldest_waiting_at, p.total
     FROM page_of_groups(_names, _hidden, _search, _by_name, _skip, _max_count, 'share', _lists_partial) p
    CROSS JOIN LATERAL unnest(p.page) WITH ORDINALITY f
@@ -113,7 +113,7 @@ BEGIN
     page := ARRAY(SELECT f
                     FROM unnest(figures_for_sorting(ARRAY(SELECT unnest(_groups) EXCEPT SELECT unnest(_partial)))
                                 || measure_groups(_partial, _hidden_topics)) f
-                   ORDER BY f.lag DESC, f.name OFFSET _skip LIMIT _max_count);
+                   ORDER BY f.lag - f.uncertain_lag DESC, f.lag DESC, f.name OFFSET _skip LIMIT _max_count);
   END IF;
 END
 $$;
@@ -127,13 +127,15 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
   RETURN ARRAY(
-    SELECT ROW(g."group", g.group_id, l.lag, l.oldest_unread_at, l.committed, l.committed_at, b.scheduled, b.waiting, b.running, b.retrying,
-               b.available, b.delayed, b.dead_letters, b.has_more, b.oldest_waiting_at)::group_figures
+    SELECT ROW(g."group", g.group_id, l.lag, coalesce(l.oldest_unread_at, b.oldest_waiting_at), l.committed, l.committed_at,
+               b.scheduled, b.waiting, b.running, b.retrying, b.available, b.delayed, b.dead_letters, b.has_more, b.oldest_waiting_at,
+               l.uncertain_lag)::group_figures
       FROM every_group g
      CROSS JOIN LATERAL (
         SELECT coalesce(sum(p.lag), 0)::bigint AS lag, max(p.committed_at) AS committed_at,
                coalesce(sum(least(p.committed, p.end_offset)) FILTER (WHERE p.committed > 0), 0)::bigint AS committed,
-               min(CASE WHEN p.lag > 0 AND greatest(p.committed, p.earliest_offset) < p.end_offset  -- a queue's lag includes the outbox
+               coalesce(sum(p.lag) FILTER (WHERE p.is_lag_uncertain), 0)::bigint AS uncertain_lag,
+               min(CASE WHEN p.lag > 0 AND g.type <> 'share'  -- a queue's first unsettled job may be running, or in a backoff
                         THEN (SELECT a.appended_at
                                 FROM first_unread_time(t.log_id, p.partition, greatest(p.committed, p.earliest_offset)) a) END) AS oldest_unread_at
           FROM every_group_lag p

@@ -9,14 +9,13 @@
 --   Each function show_NAME() returns one response, with nested lists as JSON arrays. It reads the tables and the
 --   unfiltered views every_NAME, and the broker authorizes the client. To list schedules, the broker passes
 --   the topics that the client may see. scheduled_topics() returns the topics that it has to check
---   for show_schedules(). reset_group_offsets() converts the errors of reset_offset() into errors that a broker can
---   pass on.
+--   for show_schedules().
 --
 -- Invariants
 --   * These functions check no ACL for the broker's client, so readers and writers must not be allowed to execute them.
 --   * show_schedules() applies the broker's filter before it pages and counts, so a total reveals no
 --     hidden object.
---   * Only reset_group_offsets() writes.
+--   * None of them writes.
 
 -- show_topic: describes a topic for the console; no row if it does not exist.
 --
@@ -135,13 +134,13 @@ $$;
 -- show_group: describes a consumer group for the console and the CLI; no row if it does not exist.
 --
 -- Returns:   partition_details  a JSON array of the group's rows in group_lag, with the age as oldest_unread_seconds;
---            member_list  likewise for members.
--- Tables:    as the views groups, group_lag and members (read).
+--            member_list  likewise for members; connector  the sink that keeps its offsets in the group, or NULL.
+-- Tables:    as the views groups, group_lag and members, and as sink_of_group() (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_group(_group text)
 RETURNS TABLE (
   "group" text, type text, state text, protocol_type text, assignor text, generation bigint, selector text,
   selector_text text, topics json, last_rebalance timestamptz, registered_at timestamptz, partition_details json,
-  member_list json)
+  member_list json, connector text)
 LANGUAGE sql STABLE SECURITY DEFINER ROWS 1
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -155,40 +154,18 @@ AS $$
             FROM (SELECT * FROM every_group_lag v WHERE v."group" = _group OFFSET 0) l),  -- OFFSET 0: one lookup of each age
          (SELECT coalesce(json_agg(to_jsonb(m) - 'group' ORDER BY m.member COLLATE "C"), '[]')
             FROM every_member m
-           WHERE m."group" = _group)
+           WHERE m."group" = _group),
+         (SELECT c.name FROM sink_of_group(_group) c)
     FROM every_group g
    WHERE g."group" = _group
 $$;
 
--- reset_group_offsets: calls reset_offset() on behalf of a broker and converts its errors to broker errors.
---
--- Errors:    PC001 offsets_rejected {reason}.
--- Tables:    as reset_offset().
-CREATE OR REPLACE FUNCTION pgcursus_internal.reset_group_offsets(
-  _group text, _topic text, _partition int, _target text, _force boolean, _preview boolean,
-  _create boolean DEFAULT false)
-RETURNS SETOF pgcursus.offset_reset
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET client_min_messages = warning SET debug_print_plan = off
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
-AS $$
-DECLARE
-  _hint pg_catalog.text;
-BEGIN
-  RETURN QUERY SELECT r.* FROM reset_offset(_group, _topic, _partition, _target, _force, _preview, _create) r;
-EXCEPTION
-  WHEN undefined_object OR object_in_use OR invalid_parameter_value OR data_exception OR feature_not_supported THEN
-    GET STACKED DIAGNOSTICS _hint = PG_EXCEPTION_HINT;
-    PERFORM raise_error('offsets_rejected', jsonb_build_object('reason', concat_ws('. ', SQLERRM, nullif(rtrim(_hint, '.'), ''))));
-END
-$$;
-
 -- show_schedules: returns a page of the schedules of some topics, by name, for the console and the CLI.
 --
--- Returns:   schedules  a JSON array with the columns of the view schedules that do not need read access;
+-- Returns:   schedules  a JSON array with the columns of the view schedules that do not need read access, and queues, the
+--                       names of all queues of the topic;
 --            total      their number before paging.
--- Tables:    schedule_definitions, topic_definitions (read).
+-- Tables:    group_definitions, schedule_definitions, topic_definitions (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_schedules(_topics text[], _max_count int, _skip int)
 RETURNS TABLE (schedules json, total bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
@@ -205,7 +182,10 @@ AS $$
      WHERE t.name = ANY (_topics)
   )
   SELECT (SELECT coalesce(json_agg(p ORDER BY p.name), '[]')
-            FROM (SELECT f.* FROM found f ORDER BY f.name LIMIT _max_count OFFSET _skip) p),
+            FROM (SELECT f.*, ARRAY(SELECT g.name FROM group_definitions g
+                                     WHERE g.registered AND g.selector = 'queue' AND g.topics @> ARRAY[f.topic]
+                                     ORDER BY g.name) AS queues
+                    FROM (SELECT a.* FROM found a ORDER BY a.name LIMIT _max_count OFFSET _skip) f) p),
          (SELECT count(*) FROM found)
 $$;
 

@@ -23,16 +23,17 @@
 --            member_list    as in show_group();
 --            policy         the retry policy and max_running, with durations in milliseconds.
 -- Errors:    as existing_queue().
--- Tables:    as queue_backlog(), queue_policy() and the view members (read).
+-- Tables:    as queue_backlog(), queue_policy(), count_python_workers() and the view members (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue(_group text)
 RETURNS TABLE (
-  "group" text, is_paused boolean, is_ordered boolean, topics json, topic_details json, member_list json, policy json)
+  "group" text, is_paused boolean, is_ordered boolean, max_running int, python_workers bigint, topics json, topic_details json,
+  member_list json, policy json)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-  SELECT g.name, p.is_paused, p.is_ordered, to_json(g.topics),
+  SELECT g.name, p.is_paused, p.is_ordered, p.max_running, count_python_workers(g.name, g.topics), to_json(g.topics),
          (SELECT coalesce(json_agg(b ORDER BY b.topic COLLATE "C"), '[]')
             FROM (SELECT t.topic, t.available AS waiting, t.running AS in_flight, t.delayed, t.scheduled, t.dead_letters,
                          t.has_more_dead_letters, t.held_since, t.oldest_waiting_at,
@@ -89,15 +90,15 @@ $$;
 -- Arguments: _letters  the result of find_dead_letter_topic(); NULL if the client may not read it;
 --            _characters  the length to which the key and the payload are truncated.
 -- Returns:   no row for an unknown job. Otherwise the members of show_jobs(), metadata and headers. The record's columns
---            are NULL, timestamp included, if it is no longer stored. failed_at is that of a dead letter in _letters, and
---            is_discarded tells a cancelled job that was dead.
+--            are NULL, timestamp included, if it is no longer stored. failed_at and dead_letter_offset are those of a dead
+--            letter in _letters, and is_discarded tells a cancelled job that was dead.
 -- Errors:    as existing_queue().
 -- Tables:    topic_definitions, job_outcomes (read), and as find_job_details() and lease_holder().
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_job(_group text, _topic text, _id bigint, _letters text, _characters int)
 RETURNS TABLE (
   id bigint, state text, attempts int, error text, until timestamptz, partition int, "offset" bigint, member text,
   is_redriven boolean, "timestamp" timestamptz, event_type text, key json, payload json, payload_bytes int, metadata text,
-  headers json, failed_at timestamptz, is_discarded boolean)
+  headers json, failed_at timestamptz, dead_letter_offset bigint, is_discarded boolean)
 LANGUAGE plpgsql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -110,7 +111,7 @@ BEGIN
   RETURN QUERY
   SELECT j.id, j.state, j.attempts, j.error, j.until, j.partition, j."offset", lease_holder(d), was_redriven(d, j."offset"),
          j."timestamp", j.event_type, bytes_to_json(j.key, _characters), bytes_to_json(j.payload, _characters), j.payload_bytes,
-         j.metadata, j.headers::json, j.failed_at,
+         j.metadata, j.headers::json, j.failed_at, j.dead_letter_offset,
          j.state = 'cancelled' AND EXISTS (
            SELECT FROM job_outcomes o
             WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _queue.group_id AND o.outcome = 'discarded')

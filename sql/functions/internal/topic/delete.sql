@@ -212,7 +212,7 @@ BEGIN
 END
 $$;
 
--- lock_topic (private): locks a topic and its consumer groups until the transaction ends.
+-- lock_topic: locks a topic and its consumer groups until the transaction ends.
 --
 -- Arguments: _topic.
 -- Returns:   the topic's row; NULL when there is none.
@@ -240,7 +240,7 @@ BEGIN
 END
 $$;
 
--- check_topic_unused (private): rejects truncating or deleting a topic that has active members or an unfinished transaction.
+-- check_topic_unused: rejects truncating or deleting a topic that has active members or an unfinished transaction.
 --
 -- Arguments: _topic  the topic, locked by lock_topic();
 --            _log_id  its log; NULL: check only groups. The transaction check is conclusive only under lock_log().
