@@ -148,6 +148,7 @@ static const char *find_hint(const char *code) {
        "Use backward, forward, full, one of these with _transitive, or none"},
       {"topic_exists", "To change its settings, use: pgcursus topic alter"},
       {"group_in_use", "Stop its consumers first"},
+      {"effects_changed", "Repeat it, or omit --interactive to include what arrives meanwhile"},
       {"needs_force", "To do it anyway, use --force"},
       {"user_exists", "Use --replace to give it a new password, or --keep-password"},
       {"user_not_found", "To see the users, run: pgcursus user list"},

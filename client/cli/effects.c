@@ -1,5 +1,10 @@
 #include "effects.h"
 
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
 bool effects_report(const struct cli *cli, struct json_object *response) {
   struct json_object *effects = api_member(response, "effects");
   bool needs_force = false;
@@ -34,4 +39,38 @@ int effects_show(struct cli *cli, const char *route, struct json_object *paramet
   }
   json_object_put(response);
   return status;
+}
+
+int effects_confirm(const char *format, ...) {
+  va_list arguments;
+  va_start(arguments, format);
+  vfprintf(stderr, format, arguments);
+  va_end(arguments);
+  fputs(" [y/N] ", stderr);
+  fflush(stderr);
+  char *answer = nullptr;
+  size_t size = 0;
+  bool is_yes = getline(&answer, &size, stdin) > 0 &&
+                (strcasecmp(answer, "y\n") == 0 || strcasecmp(answer, "yes\n") == 0);
+  free(answer);
+  if (is_yes) return EXIT_DONE;
+  (void)cli_error("not confirmed");
+  return EXIT_REJECTED;
+}
+
+void effects_print_question(struct json_object *effects) {
+  for (size_t i = 0; i < api_length(effects); i++)
+    fprintf(stderr, "%s\n", api_string(json_object_array_get_idx(effects, i), "message"));
+}
+
+int effects_ask(struct cli *cli, const char *route, struct json_object *parameters,
+                struct json_object *change) {
+  struct json_object *response;
+  int status = api_request(cli, route, parameters, &response);
+  if (status != EXIT_DONE) return status;
+  struct json_object *effects = api_member(response, "effects");
+  effects_print_question(effects);
+  json_object_object_add(change, "shown", json_object_get(effects));
+  json_object_put(response);
+  return effects_confirm("Delete?");
 }

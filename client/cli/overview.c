@@ -85,6 +85,7 @@ static int query_groups(struct cli *cli, struct overview *overview) {
                                 .state = memory_copy_text(api_string(group, "state")),
                                 .members = api_integer(group, "members"),
                                 .lag = api_integer(group, "lag"),
+                                .is_lag_uncertain = api_flag(group, "is_lag_uncertain"),
                                 .committed = api_integer(group, "committed")};
     size_t total = (size_t)api_integer(group, "total");
     overview->more_groups = total > OVERVIEW_GROUPS ? total - OVERVIEW_GROUPS : 0;

@@ -23,6 +23,7 @@ struct overview_topic {
 struct overview_group {
   char *name, *state;
   int64_t members, lag, committed; /* sum of committed offsets */
+  bool is_lag_uncertain;
 };
 
 /* A PostgreSQL session that holds a partition lock. */

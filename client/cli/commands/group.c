@@ -7,6 +7,19 @@
 #include "groups.h"
 #include "table.h"
 
+/* `rows` are groups or partitions. */
+static void note_uncertain_lag(const struct cli *cli, struct json_object *rows, const char *name) {
+  const char *last = "";
+  for (size_t i = 0; i < api_length(rows); i++) {
+    struct json_object *row = json_object_array_get_idx(rows, i);
+    if (!api_flag(row, "is_lag_uncertain") || strcmp(api_string(row, name), last) == 0) continue;
+    last = api_string(row, name);
+    cli_notice(cli,
+               "%s \"%s\" has partitions without a committed offset, whose lag is an upper bound",
+               name, last);
+  }
+}
+
 /* ---- group list ------------------------------------------------------------------------------ */
 
 static int print_groups(const struct cli *cli, struct json_object *groups, bool is_long) {
@@ -19,7 +32,11 @@ static int print_groups(const struct cli *cli, struct json_object *groups, bool 
       {"LAG", "lag", TABLE_NUMBER},
       {"TOPICS", "topics", TABLE_LIST},
   };
-  if (is_long || cli->json) return api_print_list(cli, groups, API_COLUMNS(columns));
+  if (is_long || cli->json) {
+    int status = api_print_list(cli, groups, API_COLUMNS(columns));
+    if (!cli->json) note_uncertain_lag(cli, groups, "group");
+    return status;
+  }
   for (size_t i = 0; i < api_length(groups); i++) {
     table_print_line("%s", api_string(json_object_array_get_idx(groups, i), "group"));
   }
@@ -96,7 +113,9 @@ static int print_offsets(const struct cli *cli, struct json_object *group, const
         api_string(group, "group"), only_topic);
     return EXIT_REJECTED;
   }
-  return table_print(&table, cli);
+  int status = table_print(&table, cli);
+  if (!cli->json) note_uncertain_lag(cli, partitions, "topic");
+  return status;
 }
 
 static int print_group(const struct cli *cli, struct json_object *group) {

@@ -19,7 +19,7 @@ struct seek {
   const char *target;
   int64_t shift;     /* used without a target */
   int64_t partition; /* -1: all */
-  bool is_dry, is_forced, creates;
+  bool is_dry, is_forced, creates, asks;
 };
 
 /* Converts --to or --shift-by to the target argument of pgcursus.reset_offset(). */
@@ -50,7 +50,7 @@ static int read_target(const struct seek *options, char *text, size_t size) {
 
 struct seek_report {
   struct table table;
-  int64_t replayed, skipped;
+  int64_t replayed, skipped, running;
   int64_t unknown; /* partitions that have records, but no committed offset */
 };
 
@@ -66,26 +66,65 @@ static void add_resets(struct seek_report *report, const char *topic,
     table_add(&report->table, api_string(row, "skipped"));
     report->replayed += api_integer(row, "replayed");
     report->skipped += api_integer(row, "skipped");
+    report->running += api_integer(row, "running");
     report->unknown += api_member(row, "replayed") == NULL &&
                        api_integer(row, "earliest_offset") < api_integer(row, "end_offset");
   }
 }
 
-/* Resets or previews one topic after the other. `report` may be NULL. */
+/* Resets or previews one topic after the other. `effects` has those of each topic by its name: a
+ * preview adds them, and a reset is bounded by them. It and `report` may be NULL. */
 static int reset_topics(struct cli *cli, struct json_object *request, struct json_object *topics,
-                        bool is_preview, struct seek_report *report) {
+                        bool is_preview, struct json_object *effects, struct seek_report *report) {
   int status = EXIT_DONE;
   for (size_t i = 0; i < api_length(topics) && status == EXIT_DONE; i++) {
-    struct json_object *topic = json_object_array_get_idx(topics, i), *parameters = NULL, *response;
+    const char *topic = json_object_get_string(json_object_array_get_idx(topics, i));
+    struct json_object *parameters = NULL, *response;
     json_object_deep_copy(request, &parameters, NULL);
-    json_object_object_add(parameters, "topic", json_object_get(topic));
+    json_object_object_add(parameters, "topic", json_object_new_string(topic));
     json_object_object_add(parameters, "preview", json_object_new_boolean(is_preview));
+    if (effects && !is_preview) {
+      json_object_object_add(parameters, "shown",
+                             json_object_get(json_object_object_get(effects, topic)));
+    }
     status = api_request(cli, "POST /groups/{group}/offsets", parameters, &response);
-    if (report)
-      add_resets(report, json_object_get_string(topic), api_member(response, "partitions"));
+    if (effects && is_preview)
+      json_object_object_add(effects, topic, json_object_get(api_member(response, "effects")));
+    if (report) add_resets(report, topic, api_member(response, "partitions"));
     json_object_put(response);
   }
   return status;
+}
+
+/* Previews all topics, because a target that one of them rejects must not move the others. */
+static int check_topics(struct cli *cli, const struct seek *options, struct json_object *request,
+                        struct json_object *topics, struct json_object *effects) {
+  int status = reset_topics(cli, request, topics, true, effects, NULL);
+  if (status != EXIT_DONE) return status;
+  json_object_object_foreach(effects, topic, found) {
+    if (options->asks) effects_print_question(found);
+    for (size_t i = 0; i < api_length(found) && !options->is_forced; i++) {
+      if (!api_flag(json_object_array_get_idx(found, i), "needs_force")) continue;
+      (void)cli_error("the queue has running jobs in topic \"%s\". To interrupt them, use --force",
+                      topic);
+      return EXIT_REJECTED;
+    }
+  }
+  return options->asks ? effects_confirm("Reset the offsets?") : EXIT_DONE;
+}
+
+static void print_totals(const struct cli *cli, const struct seek_report *report, bool is_dry) {
+  const char *verb = is_dry ? "would be" : "will be";
+  cli_notice(cli, "up to %" PRId64 " records %s replayed, and up to %" PRId64 " skipped%s",
+             report->replayed, verb, report->skipped, is_dry ? "; nothing was changed" : "");
+  if (report->running) {
+    cli_notice(cli, "that includes %" PRId64 " running jobs, which %s", report->running,
+               is_dry ? "would be interrupted. This needs --force" : "were interrupted");
+  }
+  if (report->unknown) {
+    cli_notice(cli, "that does not count %" PRId64 " partitions without a committed offset",
+               report->unknown);
+  }
 }
 
 static int seek(struct cli *cli, const struct seek *options, const char *group, const char *topic) {
@@ -107,22 +146,20 @@ static int seek(struct cli *cli, const struct seek *options, const char *group, 
                                            {"create", options->creates ? "true" : NULL});
   if (options->partition >= 0)
     json_object_object_add(request, "partition", json_object_new_int64(options->partition));
-  /* A target that one topic rejects must not move the others. */
-  if (!options->is_dry && api_length(topics) > 1)
-    status = reset_topics(cli, request, topics, true, NULL);
+  struct json_object *effects = json_object_new_object();
+  if (!options->is_dry && (options->asks || api_length(topics) > 1))
+    status = check_topics(cli, options, request, topics, effects);
   struct seek_report report = {.table = TABLE(columns)};
-  if (status == EXIT_DONE) status = reset_topics(cli, request, topics, options->is_dry, &report);
+  if (status == EXIT_DONE) {
+    status = reset_topics(cli, request, topics, options->is_dry, options->asks ? effects : NULL,
+                          &report);
+  }
+  json_object_put(effects);
   json_object_put(request);
   json_object_put(topics);
   if (report.table.cell_count == 0) return status;
   int printed = table_print(&report.table, cli); /* after an error, the topics that were reset */
-  const char *verb = options->is_dry ? "would be" : "will be";
-  cli_notice(cli, "%" PRId64 " records %s replayed, %" PRId64 " %s skipped%s", report.replayed,
-             verb, report.skipped, verb, options->is_dry ? "; nothing was changed" : "");
-  if (report.unknown) {
-    cli_notice(cli, "that does not count %" PRId64 " partitions without a committed offset",
-               report.unknown);
-  }
+  print_totals(cli, &report, options->is_dry);
   return status == EXIT_DONE ? printed : status;
 }
 
@@ -143,7 +180,9 @@ int cmd_group_seek(struct cli *cli, int argc, char **argv) {
        "Show how many records would be replayed or skipped, without changing anything."},
       {0, "force", NULL, OPTION_FLAG, &options.is_forced, 0, 0,
        "Reset even if the group has active members. They are removed from the group, and resume at "
-       "the new offsets when they rejoin."},
+       "the new offsets when they rejoin. Also needed to interrupt the running jobs of a work "
+       "queue."},
+      INTERACTIVE_OPTION(options.asks),
   };
   struct option_usage usage = {
       .command = "group seek",
@@ -185,33 +224,42 @@ static int print_deleted(const struct cli *cli, const char *group) {
   return table_print(&table, cli);
 }
 
-/* Without --force, the broker's refusal names the effects. */
-static int delete_group(struct cli *cli, const char *group, bool is_dry, bool is_forced) {
+/* Without --force, the broker's refusal names the jobs and workers. */
+static int delete_group(struct cli *cli, const char *group, bool is_dry, bool is_forced,
+                        bool asks) {
+  static const char route[] = "GET /groups/{group}/effects/delete";
+  struct json_object *change = API_FIELDS({"group", group}, {"force", is_forced ? "true" : NULL});
   int status = EXIT_DONE;
-  if (is_dry || is_forced) {
-    status = effects_show(cli, "GET /groups/{group}/effects/delete", API_FIELDS({"group", group}),
-                          is_dry);
+  if (asks && !is_dry) {
+    status = effects_ask(cli, route, API_FIELDS({"group", group}), change);
+  } else if (is_dry || is_forced) {
+    status = effects_show(cli, route, API_FIELDS({"group", group}), is_dry);
   }
-  if (is_dry || status != EXIT_DONE) return status;
-  status = api_request(cli, "DELETE /groups/{group}",
-                       API_FIELDS({"group", group}, {"force", is_forced ? "true" : NULL}), NULL);
+  if (is_dry || status != EXIT_DONE) {
+    json_object_put(change);
+    return status;
+  }
+  status = api_request(cli, "DELETE /groups/{group}", change, NULL);
   return status == EXIT_DONE ? print_deleted(cli, group) : status;
 }
 
 int cmd_group_delete(struct cli *cli, int argc, char **argv) {
-  bool is_dry = false, is_forced = false;
+  bool is_dry = false, is_forced = false, asks = false;
   const struct option_spec specs[] = {
       {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
-       "Show the workers, jobs and schedules of a work queue, without deleting anything."},
+       "Show what would be lost and how to start again, without deleting anything."},
       {0, "force", NULL, OPTION_FLAG, &is_forced, 0, 0,
        "Also delete a work queue that has workers, or unsettled or dead jobs. The jobs are lost."},
+      INTERACTIVE_OPTION(asks),
   };
   struct option_usage usage = {
       .command = "group delete",
       .synopsis = "GROUP ... [options]",
       .description =
           "Deletes empty groups and their committed offsets, or work queues. A consumer that later "
-          "joins under the same name starts a new group.",
+          "joins under the same name starts a new group. consume(), sink connectors and workers "
+          "fail "
+          "instead, until their offsets are set again.",
       .examples = "  pgcursus group delete billing-test\n",
       .options = specs,
       .option_count = sizeof specs / sizeof *specs,
@@ -219,6 +267,6 @@ int cmd_group_delete(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
   for (int i = 0; i < words && status == EXIT_DONE; i++)
-    status = delete_group(cli, argv[i], is_dry, is_forced);
+    status = delete_group(cli, argv[i], is_dry, is_forced, asks);
   return status;
 }

@@ -61,7 +61,8 @@ static int print_queue(const struct cli *cli, struct json_object *queue) {
       {"BACKOFF MS", "policy.backoff_ms", TABLE_NUMBER},
       {"MAX BACKOFF MS", "policy.max_backoff_ms", TABLE_NUMBER},
       {"MAX HOLD MS", "policy.max_hold_ms", TABLE_NUMBER},
-      {"MAX RUNNING", "policy.max_running", TABLE_NUMBER},
+      {"MAX RUNNING", "max_running", TABLE_NUMBER},
+      {"PYTHON WORKERS", "python_workers", TABLE_NUMBER},
   };
   static const struct api_column columns[] = {{"TOPIC", "topic", TABLE_TEXT}, BACKLOG_COLUMNS};
   int status = api_print_object(cli, queue, API_COLUMNS(properties));
@@ -100,7 +101,8 @@ static int change_queue(struct cli *cli, int argc, char **argv, struct option_us
   if (status != EXIT_DONE) return status;
   struct json_object *outcome = API_FIELDS({"group", argv[0]});
   json_object_object_add(outcome, "is_paused", json_object_new_boolean(is_paused));
-  return api_print_outcome(cli, outcome, "%s queue %s", is_paused ? "paused" : "resumed", argv[0]);
+  return api_print_outcome(cli, outcome, "queue %s is %s", argv[0],
+                           is_paused ? "paused" : "not paused");
 }
 
 int cmd_queue_pause(struct cli *cli, int argc, char **argv) {

@@ -1,5 +1,5 @@
 /* The `queue` commands that list, show and change jobs. `python -m pgcursus queue` has the same
- * arguments and exit statuses (client/python/pgcursus/_queue_command.py). */
+ * arguments, except --interactive, and exit statuses (client/python/pgcursus/_queue_command.py). */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -10,6 +10,7 @@
 #include "base/buffer.h"
 #include "base/memory.h"
 #include "cli.h"
+#include "effects.h"
 #include "groups.h"
 
 enum {
@@ -32,6 +33,7 @@ struct visit {
   char **ids;               /* of the selected jobs */
   int id_count;             /* 0: none were selected */
   bool selects_all;         /* --all */
+  bool asks;                /* --interactive */
   const struct action *action;
   int64_t found;                   /* jobs that were selected, in all topics */
   int64_t changed, skipped;        /* in the current topic */
@@ -398,21 +400,23 @@ static const struct action discard = {
     .searched_states = {"dead"},
 };
 
-/* Changes the jobs with these IDs, or else those of --task or --all. Releases `ids`. */
-static int request_changes(struct visit *visit, struct json_object *ids) {
+/* Changes the jobs with these IDs, or else those of --task or --all. Releases `ids`. `state` and
+ * `first_page` narrow the selection, and may be NULL. */
+static int request_changes(struct visit *visit, struct json_object *ids, const char *state,
+                           const char *first_page) {
   struct json_object *step = NULL;
   int status;
   do {
-    const char *page = json_object_get_string(api_member(step, "next_page"));
-    struct json_object *parameters =
-        API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"task", visit->task},
-                   {"all", visit->selects_all ? "true" : NULL}, {"page", page});
+    const char *page = step ? api_string(step, "next_page") : first_page;
+    struct json_object *parameters = API_FIELDS(
+        {"group", visit->group}, {"topic", visit->topic}, {"task", ids ? NULL : visit->task},
+        {"all", !ids && visit->selects_all ? "true" : NULL}, {"state", state}, {"page", page});
     if (ids) json_object_object_add(parameters, "ids", json_object_get(ids));
     json_object_put(step);
     status = api_request(visit->cli, visit->action->route, parameters, &step);
     visit->changed += api_integer(step, "changed");
     visit->skipped += api_integer(step, "skipped");
-    if (visit->action->lists_jobs) add_rows(visit, api_member(step, "jobs"));
+    if (visit->id_count > 0 && visit->action->lists_jobs) add_rows(visit, api_member(step, "jobs"));
   } while (api_member(step, "next_page"));
   json_object_put(step);
   json_object_put(ids);
@@ -441,7 +445,7 @@ static int change_selected(struct visit *visit) {
       json_object_array_add(ids, json_object_new_string(id));
     }
     if (ids && (api_length(ids) == IDS_PER_REQUEST || i + 1 == visit->id_count)) {
-      status = request_changes(visit, ids);
+      status = request_changes(visit, ids, NULL, NULL);
       ids = NULL;
     }
   }
@@ -454,11 +458,80 @@ static int change_selected(struct visit *visit) {
   return EXIT_REJECTED;
 }
 
+/* The jobs in one state that an action applies to. */
+struct counted_jobs {
+  const char *state;
+  struct json_object *ids;
+  char letters[32]; /* the page that excludes the jobs which die later; empty: none */
+};
+
+static int count_jobs(struct visit *visit, struct counted_jobs *counted) {
+  const struct listing *listing = listing_of(counted->state);
+  struct json_object *page = NULL;
+  int status;
+  do {
+    struct json_object *parameters =
+        API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"task", visit->task},
+                   {"state", listing == &dead_jobs ? NULL : counted->state},
+                   {listing->continuation, api_string(page, listing->next)});
+    json_object_object_add(parameters, "limit", json_object_new_int64(listing->max_per_page));
+    json_object_put(page);
+    status = api_request(visit->cli, listing->route, parameters, &page);
+    struct json_object *jobs = api_member(page, listing->rows);
+    for (size_t i = 0; i < api_length(jobs); i++) {
+      struct json_object *job = json_object_array_get_idx(jobs, i);
+      if (!api_member(job, "id") || strcmp(group_text(job, "state"), "running") == 0) continue;
+      if (api_length(counted->ids) == 0 && api_member(job, "dead_letter_offset")) { /* the newest */
+        snprintf(counted->letters, sizeof counted->letters, "letters:%" PRId64,
+                 api_integer(job, "dead_letter_offset") + 1);
+      }
+      json_object_array_add(counted->ids, json_object_get(api_member(job, "id")));
+    }
+  } while (status == EXIT_DONE && api_member(page, listing->next));
+  json_object_put(page);
+  return status;
+}
+
+static int change_counted(struct visit *visit, const struct counted_jobs *counted) {
+  int status = EXIT_DONE;
+  for (size_t i = 0; i < api_length(counted->ids) && status == EXIT_DONE;) {
+    struct json_object *ids = json_object_new_array();
+    for (; i < api_length(counted->ids) && api_length(ids) < IDS_PER_REQUEST; i++)
+      json_object_array_add(ids, json_object_get(json_object_array_get_idx(counted->ids, i)));
+    status =
+        request_changes(visit, ids, counted->state, *counted->letters ? counted->letters : NULL);
+  }
+  return status;
+}
+
+/* Counts the jobs of --task or --all, asks, and changes only those. */
+static int change_after_asking(struct visit *visit) {
+  const char *const *states = visit->action->searched_states;
+  struct counted_jobs counted[2] = {};
+  size_t total = 0;
+  int status = EXIT_DONE;
+  for (size_t i = 0; i < 2 && states[i] && status == EXIT_DONE; i++) {
+    counted[i].state = *states[i] ? states[i] : NULL;
+    counted[i].ids = json_object_new_array();
+    status = count_jobs(visit, &counted[i]);
+    total += api_length(counted[i].ids);
+  }
+  if (status == EXIT_DONE && total > 0) {
+    status = effects_confirm("%zu job%s of topic \"%s\" will be %s. Continue?", total,
+                             total == 1 ? "" : "s", visit->topic, visit->action->participle);
+  }
+  for (size_t i = 0; i < 2; i++) {
+    if (status == EXIT_DONE) status = change_counted(visit, &counted[i]);
+    json_object_put(counted[i].ids);
+  }
+  return status;
+}
+
 static int change_matching(struct visit *visit) {
   const char *const *states = visit->action->searched_states;
   visit->changed = 0;
   visit->skipped = 0;
-  int status = request_changes(visit, NULL);
+  int status = visit->asks ? change_after_asking(visit) : request_changes(visit, NULL, NULL, NULL);
   add_counts(visit, status);
   visit->found += visit->changed + visit->skipped;
   if (!visit->task || visit->found > 0) return status;
@@ -481,6 +554,8 @@ static int change_topics(struct visit *visit, struct json_object *topics) {
                      visit->named_topic);
   }
   if (selectors != 1) return cli_error("specify either job IDs, --task or --all");
+  if (visit->asks && visit->id_count > 0)
+    return cli_error("--interactive requires --task or --all");
   if (visit->id_count == 0)
     return visit_topics(visit, topics, change_matching, API_COLUMNS(count_columns));
   if (visit->action->lists_jobs)
@@ -494,6 +569,7 @@ static int change_jobs(struct cli *cli, int argc, char **argv, struct option_usa
   const struct option_spec options[] = {
       TASK_OPTION(visit),
       {0, "all", NULL, OPTION_FLAG, &visit.selects_all, 0, 0, "The jobs of all tasks."},
+      INTERACTIVE_OPTION(visit.asks),
   };
   usage.synopsis = "GROUP [TOPIC] [ID ...] [options]";
   usage.options = options;

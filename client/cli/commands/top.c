@@ -72,15 +72,11 @@ static void add_topics(struct table *table, const struct overview *new, const st
   free(order);
 }
 
+/* The broker has sorted them by lag. */
 static void add_groups(struct table *table, const struct overview *new, const struct overview *old,
-                       size_t max) {
-  struct ranked *order = memory_allocate_zeroed(new->group_count + 1, sizeof *order);
-  for (size_t i = 0; i < new->group_count; i++) {
-    order[i] = (struct ranked){.index = i, .weight = new->groups[i].lag};
-  }
-  qsort(order, new->group_count, sizeof *order, compare_ranked);
+                       size_t max, bool marks_bounds) {
   for (size_t i = 0; i < new->group_count &&i < max; i++) {
-    const struct overview_group *group = &new->groups[order[i].index];
+    const struct overview_group *group = &new->groups[i];
     double rate = 0;
     for (size_t k = 0; k < old->group_count; k++) {
       if (strcmp(old->groups[k].name, group->name) != 0) continue;
@@ -89,10 +85,10 @@ static void add_groups(struct table *table, const struct overview *new, const st
     table_add(table, group->name);
     table_add(table, group->state);
     table_add_number(table, group->members);
-    table_add_number(table, group->lag);
+    table_add_format(table, "%s%lld", marks_bounds && group->is_lag_uncertain ? "<=" : "",
+                     (long long)group->lag);
     table_add_format(table, "%.0f", rate);
   }
-  free(order);
 }
 
 static void add_holders(struct table *table, const struct overview *overview) {
@@ -126,7 +122,7 @@ static void write_page(const struct overview *new, const struct overview *old, b
       new->broker_count, new->topic_count, new->group_count + new->more_groups);
   overview_add_brokers(new, &tables[0]);
   add_topics(&tables[1], new, old, max);
-  add_groups(&tables[2], new, old, max);
+  add_groups(&tables[2], new, old, max, true);
   add_holders(&tables[3], new);
   for (size_t i = 0; i < 4; i++) {
     bool is_shown = i < 3 || new->holder_count > 0;
@@ -148,7 +144,7 @@ static void write_json(const struct overview *new, const struct overview *old, s
       "{\"brokers\":", ",\"topics\":", ",\"groups\":", ",\"held\":"};
   overview_add_brokers(new, &tables[0]);
   add_topics(&tables[1], new, old, SIZE_MAX);
-  add_groups(&tables[2], new, old, SIZE_MAX);
+  add_groups(&tables[2], new, old, SIZE_MAX, false);
   add_holders(&tables[3], new);
   for (size_t i = 0; i < 4; i++) {
     buffer_append_text(out, names[i]);

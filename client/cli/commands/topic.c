@@ -458,11 +458,12 @@ int cmd_topic_list(struct cli *cli, int argc, char **argv) {
 
 /* ---- delete and truncate --------------------------------------------------------------------- */
 
-static int delete_topic(struct cli *cli, const char *topic, bool if_exists) {
+static int delete_topic(struct cli *cli, const char *topic, struct json_object *change,
+                        bool if_exists) {
   struct json_object *response;
   int http_status;
   int status =
-      api_try(cli, "DELETE /topics/{topic}", API_FIELDS({"topic", topic}), &response, &http_status);
+      api_try(cli, "DELETE /topics/{topic}", json_object_get(change), &response, &http_status);
   bool is_deleted = http_status < 400;
   if (status == EXIT_DONE && !is_deleted && !(if_exists && http_status == 404)) {
     status = api_report(cli, response, http_status);
@@ -476,12 +477,13 @@ static int delete_topic(struct cli *cli, const char *topic, bool if_exists) {
 }
 
 int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
-  bool if_exists = false, is_dry = false;
+  bool if_exists = false, is_dry = false, asks = false;
   const struct option_spec options[] = {
       {0, "if-exists", NULL, OPTION_FLAG, &if_exists, 0, 0,
        "Do not fail if a topic does not exist."},
       {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
        "Show what would be lost, without deleting anything."},
+      INTERACTIVE_OPTION(asks),
   };
   struct option_usage usage = {
       .command = "topic delete",
@@ -497,9 +499,12 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;
   for (int i = 0; i < words && status == EXIT_DONE; i++) {
-    status = effects_show(cli, "GET /topics/{topic}/effects/delete", API_FIELDS({"topic", argv[i]}),
-                          is_dry);
-    if (status == EXIT_DONE && !is_dry) status = delete_topic(cli, argv[i], if_exists);
+    static const char route[] = "GET /topics/{topic}/effects/delete";
+    struct json_object *change = API_FIELDS({"topic", argv[i]});
+    status = asks && !is_dry ? effects_ask(cli, route, API_FIELDS({"topic", argv[i]}), change)
+                             : effects_show(cli, route, API_FIELDS({"topic", argv[i]}), is_dry);
+    if (status == EXIT_DONE && !is_dry) status = delete_topic(cli, argv[i], change, if_exists);
+    json_object_put(change);
   }
   return status;
 }
@@ -507,7 +512,7 @@ int cmd_topic_delete(struct cli *cli, int argc, char **argv) {
 int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   int64_t revision = 0;
   const char *instance = nullptr;
-  bool is_dry = false;
+  bool is_dry = false, asks = false;
   const struct option_spec options[] = {
       {0, "expected-revision", "N", OPTION_INTEGER, &revision, 1, INT64_MAX,
        "Fail unless the topic's revision is N. This makes it safe to retry after a lost response. "
@@ -518,6 +523,7 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
        "deletes nothing."},
       {'n', "dry-run", NULL, OPTION_FLAG, &is_dry, 0, 0,
        "Show what would be lost, without deleting anything."},
+      INTERACTIVE_OPTION(asks),
   };
   struct option_usage usage = {
       .command = "topic truncate",
@@ -546,8 +552,9 @@ int cmd_topic_truncate(struct cli *cli, int argc, char **argv) {
   struct json_object *parameters = API_FIELDS({"topic", argv[0]}, {"expected_instance", instance});
   json_object_put(topic);
   if (!is_outdated) {
-    status = effects_show(cli, "GET /topics/{topic}/effects/truncate",
-                          API_FIELDS({"topic", argv[0]}), is_dry);
+    static const char route[] = "GET /topics/{topic}/effects/truncate";
+    status = asks && !is_dry ? effects_ask(cli, route, API_FIELDS({"topic", argv[0]}), parameters)
+                             : effects_show(cli, route, API_FIELDS({"topic", argv[0]}), is_dry);
   } else if (is_dry) {
     cli_error("topic \"%s\" has another revision or instance ID, so nothing would be deleted",
               argv[0]);

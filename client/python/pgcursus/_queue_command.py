@@ -216,7 +216,7 @@ class QueueCommand:
         if self.output.is_json:
             self.output.json({"group": group, "is_paused": is_paused})
         else:
-            self.output.line(f"paused queue {group}" if is_paused else f"resumed queue {group}")
+            self.output.line(f"queue {group} is {'paused' if is_paused else 'not paused'}")
 
     def _set_max_running(self) -> None:
         group, max_running = self.options.group, self.options.max_running

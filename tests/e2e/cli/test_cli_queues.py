@@ -1,11 +1,12 @@
 """The `queue` commands and the routes behind them."""
 
 import json
+import subprocess
 
 import pytest
 
 from api_client import Api
-from cli_command import run
+from cli_command import ENVIRONMENT, EXIT_TIMEOUT, command_line, run
 from harness import metric_of, sql, wait_until
 
 pytestmark = pytest.mark.gate
@@ -43,7 +44,57 @@ def test_a_preview_of_a_reset_counts_settled_jobs_after_an_unsettled_one(broker,
     sql(broker.dsn, f"SELECT 1 FROM pgcursus.take('{queue}', '{topic}', 1, '10 minutes')")
     reject(broker, queue, topic, 2, "bad")
     status, _, errors = run(broker, "group", "seek", queue, "--to", "earliest", "--dry-run")
-    assert status == 0 and "2 records would be replayed, 0 would be skipped" in errors
+    assert status == 0 and "up to 3 records would be replayed, and up to 0 skipped" in errors
+    assert "1 running jobs, which would be interrupted" in errors
+    status, _, errors = run(broker, "group", "seek", queue, "--to", "earliest")
+    assert status == 1 and "1 running job" in errors and backlog(broker, queue) == [0, 1, 0, 0, 2]
+    assert run(broker, "group", "seek", queue, "--to", "earliest", "--force")[0] == 0
+    assert backlog(broker, queue) == [3, 0, 0, 0, 0]
+
+
+def confirm_after(broker, action, *arguments):
+    """Runs a command with --interactive, and says yes after action(). Returns the status, question and errors."""
+    line = command_line(broker.listen, *arguments, "--interactive")
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen(line, env=ENVIRONMENT, bufsize=0, **pipes) as process:
+        question = b""
+        while not question.endswith(b"[y/N] "):
+            question += process.stderr.read(1) or pytest.fail(f"no question: {question}")
+        action()
+        errors = process.communicate(b"y\n", timeout=EXIT_TIMEOUT)[1]
+    return process.returncode, question.decode(), errors.decode()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "command",
+    ["group seek QUEUE --to latest", "group delete QUEUE --force", "topic truncate TOPIC", "topic delete TOPIC"],
+)
+def test_an_interactive_command_does_no_more_than_it_has_shown(broker, topic, queue, command):
+    words = [{"QUEUE": queue, "TOPIC": topic}.get(word, word) for word in command.split()]
+    publish(broker, topic, 3)
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}')")
+    assert run(broker, *words, "--interactive", data=b"n\n")[0] == 1
+    status, question, errors = confirm_after(broker, lambda: publish(broker, topic, 1), *words)
+    assert (status, backlog(broker, queue)[0]) == (1, 4) and "3 jobs" in question and "4 jobs" in errors
+    assert run(broker, *words, "--interactive", data=b"y\n")[0] == 0
+    assert sql(broker.dsn, f"SELECT coalesce(sum(lag), 0) FROM pgcursus.group_lag WHERE topic = '{topic}'") == [["0"]]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "verb, left", [("cancel", [1, 0, 0, 0, 0]), ("discard", [0, 0, 0, 0, 1]), ("retry", [230, 0, 0, 0, 1])]
+)
+def test_an_interactive_change_of_all_jobs_leaves_those_that_it_has_not_counted(broker, topic, queue, verb, left):
+    def add(count):
+        publish(broker, topic, count)
+        if verb != "cancel":
+            reject(broker, queue, topic, count, "bad")
+
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}')")
+    add(230)
+    status, question, _ = confirm_after(broker, lambda: add(1), "queue", verb, queue, "--all")
+    assert (status, backlog(broker, queue)) == (0, left) and question.startswith("230 jobs")
 
 
 @pytest.mark.slow
