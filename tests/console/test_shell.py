@@ -363,6 +363,29 @@ def test_a_deletion_needs_the_name_and_the_preview(browser, broker, topic):
     assert topic not in topics(broker)
 
 
+@pytest.mark.parametrize("kind", ["topic", "bucket"])
+def test_a_deletion_removes_no_more_than_it_has_shown_unless_the_user_includes_that(browser, broker, new_name, kind):
+    name = new_name()
+    add = {"topic": f"publish_now('{name}', payload => 'x')", "bucket": f"kv_put('{name}', random()::text, 'x')"}[kind]
+    count = f"SELECT count(*) FROM pgcursus.{'records' if kind == 'topic' else 'kv'} WHERE {kind} = '{name}'"
+    sql(broker.dsn, f"SELECT pgcursus.create_{kind}('{name}'); SELECT pgcursus.{add}")
+    browser.open(broker, f"{kind}s/{name}")
+    browser.open_dialog("Delete")
+    browser.see(f'"{name}" loses')
+    browser.disturb("hold", "/effects/")
+    sql(broker.dsn, f"SELECT pgcursus.{add}")
+    browser.fill(f"Type the {kind}’s name", f"{name}\n")
+    browser.see("Nothing was changed")
+    assert sql(broker.dsn, count) == [["2"]]
+    browser.restore()
+    browser.see_no(" 1 record", " 1 key")
+    browser.click("Include whatever arrives")
+    sql(broker.dsn, f"SELECT pgcursus.{add}")
+    browser.click(f"Delete the {kind}")
+    browser.see(f"Deleted {kind} {name}")
+    assert sql(broker.dsn, count) == [["0"]]
+
+
 def test_a_dialog_says_that_a_change_with_a_lost_response_may_have_been_made(browser, broker, new_name):
     name = new_name()
     browser.open(broker, "topics")
