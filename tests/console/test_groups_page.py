@@ -1,10 +1,12 @@
 """The pages of consumer groups."""
 
 import contextlib
+import json
 
 import pytest
 
 from api_client import Api
+from connectors import SINK, Application
 from credentials import set_user
 from harness import sql, wait_until
 from kafka_clients import Librdkafka
@@ -77,8 +79,10 @@ def test_a_kafka_consumer_is_shown_with_its_partitions(browser, shop):
         browser.click("reports")
         browser.see("all partitions assigned", "assignor: range", "127.0.0.1", "clicks: 0–11", "the highest 8 of 12")
         browser.see("Reset offsets")
-        assert "Delete" not in browser.text()
         browser.check_page("group")
+        browser.open_dialog("Delete")
+        browser.see('Group "reports" has active members.', "Stop its consumers first.")
+        assert not can_submit(browser)
     browser.open(shop, "groups/reports")
     browser.open_dialog("Delete")
     browser.see("Delete group reports?", "committed offsets in")
@@ -92,14 +96,14 @@ def test_offsets_are_reset_to_the_latest_and_the_earliest(browser, shop):
     open_reset(browser, shop)
     assert not can_submit(browser)
     browser.click("latest offset")
-    browser.see("0\t4\t6\t2 records skipped")
+    browser.see("0\t4\t6\tup to 2 records skipped")
     assert committed(shop) == [4, 4]
     browser.click("Reset 2 partitions")
     browser.see("The offsets of billing have been reset in 2 partitions of orders.", "Consumer lag\n0")
     assert committed(shop) == [6, 6]
     browser.open_dialog("Reset offsets")
     browser.click("earliest offset")
-    browser.see("1\t6\t0\t6 records replayed")
+    browser.see("1\t6\t0\tup to 6 records replayed")
     browser.click("Reset 2 partitions")
     browser.see("Consumer lag\n12")
     assert committed(shop) == [0, 0]
@@ -118,7 +122,7 @@ def test_one_partition_of_one_topic_is_reset_to_an_offset(browser, shop):
     browser.see_no("replayed")
     assert not can_submit(browser)
     browser.fill("Offset", "3")
-    browser.see("2\t5\t3\t2 records replayed")
+    browser.see("2\t5\t3\tup to 2 records replayed")
     browser.click("Reset 1 partition")
     browser.see("have been reset")
     assert committed(shop) == [4, 4, 5, 5, 3]
@@ -152,7 +156,7 @@ def test_offsets_are_reset_to_an_append_time_in_the_zone_of_the_browser(browser,
         browser.click("append time")
         browser.see("(UTC+05:30)", "not the record’s timestamp")
         browser.fill("First record appended", time)
-        browser.see("0\t4\t6\t2 records skipped")
+        browser.see("0\t4\t6\tup to 2 records skipped")
         browser.check_page("reset-time")
         browser.click("Reset 2 partitions")
         browser.see("have been reset")
@@ -198,7 +202,7 @@ def test_a_group_without_commits_has_no_known_position(browser, shop):
         browser.see("up to 12", "no commit in 2 partitions", "not committed", "Last commit\nnever")
         browser.open_dialog("Reset offsets")
         browser.click("earliest offset")
-        browser.see("reads 6 records; its current position is unknown")
+        browser.see("reads up to 6 records; its current position is unknown")
         assert "unchanged" not in browser.text()
         browser.click("The group has 1 member")
         browser.click("Reset 2 partitions")
@@ -227,6 +231,8 @@ def test_a_consumer_that_joins_during_a_reset_needs_a_confirmation_that_stays(br
 def test_a_group_is_not_deleted_if_a_consumer_has_joined_since_the_dialog_opened(browser, shop):
     browser.open(shop, "groups/billing")
     browser.open_dialog("Delete")
+    browser.see("loses its committed offsets")
+    browser.disturb("hold", "/effects/")
     with contextlib.closing(Librdkafka.Member(shop.listen, "orders", "billing")) as member:
         read(member, 4)
         browser.click("Delete group")
@@ -357,6 +363,132 @@ def test_a_queue_with_jobs_is_deleted_only_after_a_confirmation(browser, shop):
     browser.click("Delete queue")
     browser.see("Deleted queue packers", "No work queues yet")
     assert groups(shop) == ["billing"]
+
+
+def test_a_reset_does_not_call_markers_and_aborted_records_records(browser, shop):
+    from confluent_kafka import Producer
+
+    sql(shop.dsn, "SELECT pgcursus.create_topic('payments', 1)")
+    producer = Producer({"bootstrap.servers": shop.listen, "transactional.id": "payer"})
+    producer.init_transactions()
+    for end in producer.commit_transaction, producer.abort_transaction, producer.commit_transaction:
+        producer.begin_transaction()
+        producer.produce("payments", b"paid")
+        producer.flush()
+        end()
+    ends = "SELECT stable_offset FROM pgcursus.partitions WHERE topic = 'payments'"
+    wait_until(lambda: sql(shop.dsn, ends) == [["6"]], what="the markers")
+    commit(shop.dsn, "ledger", "payments", "latest")
+    open_reset(browser, shop, "ledger")
+    browser.click("earliest offset")
+    browser.see("up to 6 records replayed")
+    browser.click("Reset 1 partition")
+    browser.see("have been reset")
+    assert sql(shop.dsn, "SELECT count(*) FROM pgcursus.consume('ledger', 'payments')") == [["2"]]
+
+
+def test_a_reset_skips_no_more_than_it_has_shown_unless_the_user_includes_later_records(browser, shop):
+    open_reset(browser, shop)
+    browser.click("latest offset")
+    browser.see("2 records skipped")
+    browser.disturb("hold", "POST .*/offsets")
+    browser.wait_until_held()
+    browser.restore(releases=False)  # the preview stays as it is, and the reset gets through
+    publish(shop.dsn, "orders", 1, partitions=2)
+    browser.click("Reset 2 partitions")
+    browser.see("Nothing was changed", "skips up to 6 records")
+    assert committed(shop) == [4, 4]
+    browser.restore()
+    browser.see("up to 3 records skipped")
+    browser.click("Include whatever arrives")
+    publish(shop.dsn, "orders", 1, partitions=2)
+    browser.click("Reset 2 partitions")
+    browser.see("have been reset")
+    assert committed(shop) == [8, 8]
+
+
+def test_a_reset_to_the_current_offsets_reports_no_change(browser, shop):
+    open_reset(browser, shop)
+    browser.click("specific offset")
+    browser.fill("Offset", "4")
+    browser.click("Reset 2 partitions")
+    browser.see("The offsets of billing are unchanged.")
+    assert committed(shop) == [4, 4]
+
+
+def test_a_deleted_sql_group_starts_again_as_the_dialog_says(browser, shop):
+    consume = "SELECT count(*) FROM pgcursus.consume('reports', 'orders')"
+    wait_until(lambda: sql(shop.dsn, consume) == [["0"]], what="all records")
+    browser.open(shop, "groups/reports")
+    browser.open_dialog("Delete")
+    browser.see("consume() then fails until the offsets are set again", "reset_offset()")
+    browser.click("Delete group")
+    browser.see("Deleted group reports")
+    with pytest.raises(Exception, match="cannot continue"):
+        sql(shop.dsn, consume)
+    sql(shop.dsn, "SELECT pgcursus.reset_offset('reports', 'orders', NULL, 'latest')")
+    publish(shop.dsn, "orders", 1)
+    assert sql(shop.dsn, consume) == [["1"]]
+
+
+def test_the_group_of_a_sink_names_its_connector(browser, shop):
+    application = Application(shop)
+    application.define_sink()
+    config = {"connector.class": SINK, "topics": "orders", "function": f"{application.name}.store"}
+    sql(shop.dsn, f"SELECT pgcursus.create_connector('out', '{json.dumps(config)}')")
+    wait_until(lambda: len(application.received()) == 12, what="the records")
+    browser.open(shop, "groups/connect-out")
+    browser.see("used by the sink connector out", "keeps its offsets in this group")
+    assert "no consumer is connected" not in browser.text().lower()
+    browser.open_dialog("Delete")
+    browser.see('the running sink connector "out"', "Pause or delete the connector first.")
+    assert not can_submit(browser)
+    browser.click("Cancel")
+    browser.click("out")
+    browser.see("Pause")
+    sql(shop.dsn, "SELECT pgcursus.pause_connector('out')")
+    browser.driver.back()
+    browser.open_dialog("Delete")
+    browser.see('Sink connector "out" then fails until the offsets are set again', "receives all records again")
+    browser.click("Delete group")
+    browser.see("Deleted group connect-out")
+    sql(shop.dsn, "SELECT pgcursus.reset_offset('connect-out', 'orders', NULL, 'latest')")
+    sql(shop.dsn, "SELECT pgcursus.resume_connector('out')")
+    publish(shop.dsn, "orders", 1)
+    wait_until(lambda: len(application.received()) > 12, what="the new record")
+    assert len(application.received()) == 13
+
+
+def test_all_pages_show_the_same_lag(browser, start_broker, database):
+    sql(database, "SELECT pgcursus.create_topic('orders', 2), pgcursus.create_topic('mails', 1)")
+    publish(database, "orders", 6, partitions=2)
+    publish(database, "mails", 2)
+    sql(
+        database,
+        """SELECT pgcursus.reset_offset('half', 'orders', 0, '5', create_group => true);
+           SELECT CASE "offset" WHEN 0 THEN pgcursus.retry(receipt, '1 hour') ELSE pgcursus.postpone(receipt, '1 hour') END
+             FROM pgcursus.take('mailers', 'mails', 2);
+           UPDATE pgcursus_internal.record_batches SET appended_at = appended_at - interval '50 hours'""",
+    )
+    broker = start_broker(database, group_initial_rebalance_delay_ms=0)
+    with contextlib.closing(Librdkafka.Member(broker.listen, "orders", "tailer")) as member:
+        read(member, 12)
+        lags = {"mailers": ("2", "–"), "half": ("up to 7", "up to 2 days 2 hours")}
+        lags["tailer"] = "up to 12", "up to 2 days 2 hours"
+        query = 'SELECT "group", sum(lag) FROM pgcursus.group_lag GROUP BY 1 ORDER BY 1'
+        assert sql(database, query) == [["half", "7"], ["mailers", "2"], ["tailer", "12"]]
+        rows = [f"\t{lag}\t{time}" for lag, time in lags.values()]
+        for page, table in ("groups", "Consumer groups"), ("", "Groups with the highest lag"):
+            browser.open(broker, page)
+            browser.see(*rows)
+            assert browser.texts(f"table[aria-label='{table}'] a") == list(lags)
+        wait_until(lambda: Api(broker).get("/overview")["totals"]["groups"] == 3, what="new statistics")
+        browser.see("Consumer lag\nup to 21", "Lagging groups: half on topic orders (3000 minutes).")
+        for group, (lag, time) in lags.items():
+            browser.open(broker, f"groups/{group}")
+            browser.see(f"Consumer lag\n{lag}\n", f"Time lag\n{time}")
+        browser.open(broker, "queues")
+        browser.see("Time lag", "\t0\t–")
 
 
 def test_every_control_is_used(controls):

@@ -1,10 +1,11 @@
 // The cluster overview: warnings, throughput, consumer lag, brokers and PostgreSQL.
 
 import type { ReactNode } from 'react';
-import { groupPage, topicPage } from '../core/addresses';
+import { topicPage } from '../core/addresses';
 import { get } from '../core/api';
-import { number, plural, short, size, span } from '../core/format';
-import { useLoader } from '../core/loader';
+import { number, plural, short, size } from '../core/format';
+import { useApi, useLoader } from '../core/loader';
+import { type ListedGroup, groupLink, lagOf, timeLagSince } from '../groups/group_parts';
 import { Card, Empty, Head, Note, Tiles } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { Chart } from '../parts/plot';
@@ -27,6 +28,7 @@ import {
 import { Warnings } from './warnings';
 
 const shownMs = 20 * 60 * 1000;
+const maxLaggingGroups = 5;
 
 function Traffic({ status: { history, totals, isCurrent } }: { status: Status }): ReactNode {
   const first = history.times.findIndex((time) => time > history.times.at(-1)! - shownMs);
@@ -42,7 +44,14 @@ function Traffic({ status: { history, totals, isCurrent } }: { status: Status })
         tiles={[
           ['Records in', latest('records_in'), 'per second, all brokers'],
           ['Records out', latest('records_out'), 'per second, all brokers'],
-          ['Consumer lag', latest('lag'), totals && `across ${plural(totals.groups, 'group')}`],
+          [
+            'Consumer lag',
+            <>
+              {isCurrent && totals?.is_lag_uncertain && 'up to '}
+              {latest('lag')}
+            </>,
+            totals && `across ${plural(totals.groups, 'group')}`,
+          ],
           [
             'Records stored',
             totals ? recordBound(totals.records, short) : unknown(),
@@ -62,39 +71,51 @@ function Traffic({ status: { history, totals, isCurrent } }: { status: Status })
           format={size}
           lines={[line('in', 'bytes_in'), line('out', 'bytes_out')]}
         />
-        <Chart title="Consumer lag" times={times} lines={[line('records', 'lag')]} />
+        <Chart title="Consumer lag" times={times} lines={[line('lag', 'lag')]} />
       </div>
     </>
   );
 }
 
-function Rankings({ status: { largest, lagging_groups: groups, isCurrent } }: { status: Status }): ReactNode {
-  if (!largest || !groups) return null;
+// The first rows of the list of groups. They are not loaded while PostgreSQL is unavailable.
+function LaggingGroups({ isCurrent }: { isCurrent: boolean }): ReactNode {
+  const load = useApi<{ groups: ListedGroup[] }>(isCurrent && '/groups', { limit: maxLaggingGroups }, 5);
+  const table = (groups: ListedGroup[]) =>
+    groups.length ? (
+      <Table<ListedGroup>
+        label="Groups with the highest lag"
+        rows={groups}
+        keyOf={(row) => row.group}
+        columns={[
+          { title: 'Group', kind: 'name', cell: groupLink },
+          { title: 'Topics', kind: 'wrap optional', cell: (row) => row.topics.join(', ') },
+          { title: 'Lag', kind: 'number', cell: lagOf },
+          {
+            title: 'Time lag',
+            kind: 'number',
+            cell: (row) => timeLagSince(row.oldest_unread_at, row.is_lag_uncertain),
+          },
+        ]}
+      />
+    ) : (
+      <Note>All groups are up to date.</Note>
+    );
+  return (
+    <Card title="Lagging groups" aside={<a href="/console/groups">All groups</a>} kind="half">
+      {isCurrent ? (
+        <Loaded load={load}>{({ groups }) => table(groups.filter((row) => row.lag > 0))}</Loaded>
+      ) : (
+        <Note>The current lag is unknown.</Note>
+      )}
+    </Card>
+  );
+}
+
+function Rankings({ status: { largest, isCurrent } }: { status: Status }): ReactNode {
+  if (!largest) return null;
   return (
     <div className="grid">
-      <Card title="Lagging groups" aside={<a href="/console/groups">All groups</a>} kind="half">
-        {groups.length ? (
-          <Table
-            label="Groups with the highest lag"
-            rows={groups}
-            keyOf={(row) => `${row.topic} ${row.group}`}
-            columns={[
-              { title: 'Group', kind: 'name', cell: (row) => <a href={groupPage(row.group)}>{row.group}</a> },
-              { title: 'Topic', kind: 'optional', cell: (row) => row.topic },
-              { title: 'Lag', kind: 'number', cell: (row) => number(row.lag) },
-              {
-                title: 'Time lag',
-                kind: 'number',
-                cell: (row) => (!isCurrent ? unknown() : row.lag_seconds < 1 ? '< 1 second' : span(row.lag_seconds)),
-              },
-            ]}
-          />
-        ) : (
-          <Note>
-            {isCurrent ? 'All groups are up to date.' : 'No group was behind when the figures were collected.'}
-          </Note>
-        )}
-      </Card>
+      <LaggingGroups isCurrent={isCurrent} />
       <Card title="Largest topics" aside={<a href="/console/topics">All topics</a>} kind="half">
         <Table
           label="Largest topics"

@@ -58,15 +58,23 @@ export interface Overview {
   postgresql: { is_ready: boolean; state: string; server: Server | null };
   standby_reads: StandbyReads | null;
   brokers: Broker[];
-  totals: Record<
-    'topics' | 'records' | 'bytes' | 'groups' | 'database_bytes' | 'connections' | 'max_connections' | 'age_seconds',
-    number
-  > | null;
+  totals:
+    | ({ is_lag_uncertain: boolean } & Record<
+        | 'topics'
+        | 'records'
+        | 'bytes'
+        | 'groups'
+        | 'database_bytes'
+        | 'connections'
+        | 'max_connections'
+        | 'age_seconds',
+        number
+      >)
+    | null;
   history: { times: number[] } & Record<'records_in' | 'records_out' | 'bytes_in' | 'bytes_out' | 'lag', Series>;
   // The rest is for administrators.
   warnings: Finding[] | null;
   largest?: { topic: string; records: number; bytes: number; records_per_second: number | null }[];
-  lagging_groups?: { group: string; topic: string; lag: number; lag_seconds: number }[];
   dead_letters?: {
     total_queues: number;
     queues: { group: string; dead_letters: number; has_more_dead_letters: boolean }[];

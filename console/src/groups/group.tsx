@@ -1,20 +1,30 @@
-// One consumer group: its state, members, offsets and lag history, and the dialog that deletes it.
+// One consumer group: its state, members, offsets and lag history.
 
-import { type ReactNode, useState } from 'react';
-import { recordsPage } from '../core/addresses';
-import { get, send } from '../core/api';
+import type { ReactNode } from 'react';
+import { connectorPage, recordsPage } from '../core/addresses';
+import { get } from '../core/api';
 import { latestOf, number, plural } from '../core/format';
 import { useLoader } from '../core/loader';
-import { useRights } from '../core/session';
-import { EffectList, areKnown, useEffects } from '../parts/deletion';
-import { Dialog, Opener } from '../parts/dialog';
-import { Checkbox } from '../parts/fields';
+import { useRights, useSession } from '../core/session';
+import { Opener } from '../parts/dialog';
 import { Card, Head, Tiles } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { Chart, type Series } from '../parts/plot';
 import { Table } from '../parts/table';
 import { ago, muted, topicLinks, unknown } from '../parts/values';
-import { type Group, type GroupPartition, Members, QueueTabs, groupPath, statePill, typeOf } from './group_parts';
+import { type Queue, queueFlags, queuePath } from '../queues/queue_parts';
+import { DeleteGroup } from './delete';
+import {
+  type Group,
+  type GroupPartition,
+  Members,
+  QueueTabs,
+  groupPath,
+  lagOf,
+  statePill,
+  timeLag,
+  typeOf,
+} from './group_parts';
 import { ResetOffsets } from './reset';
 
 const maxLines = 8;
@@ -36,64 +46,49 @@ function LagChart({ group, history }: { group: Group; history: History }): React
   return <Chart title="Lag by partition" aside={aside} times={history.times} lines={lines} isTall />;
 }
 
-function DeleteGroup({ group }: { group: Group }): ReactNode {
-  const kind = group.type === 'share' ? 'queue' : 'group';
-  const path = groupPath(group.group);
-  const effects = useEffects(path);
-  const needsForce = effects.data?.effects.some((each) => each.needs_force) ?? false;
-  const [isForced, setForced] = useState(false);
-  const committed = group.partition_details.filter((row) => row.committed !== null).length;
-  async function remove() {
-    await send('DELETE', path, { force: needsForce && isForced });
-    return { message: `Deleted ${kind} ${group.group}.`, address: `/console/${kind}s` };
+function membersNote({
+  type,
+  connector,
+  member_list: members,
+  partition_details: partitions,
+}: Group): string | undefined {
+  if (!members.length) {
+    if (connector !== null) return 'a connector is not a member';
+    return type === 'sql' ? 'SQL workers are not members' : 'no consumer is connected';
   }
-  return (
-    <Dialog
-      title={`Delete ${kind} ${group.group}?`}
-      button={`Delete ${kind}`}
-      isDangerous
-      isReady={areKnown(effects) && (!needsForce || isForced)}
-      onSubmit={remove}
-    >
-      <p>
-        This deletes its {kind === 'queue' ? 'jobs' : `committed offsets in ${plural(committed, 'partition')}`}. The
-        topic keeps its records, and a consumer that uses the name again starts a new {kind}.
-      </p>
-      <EffectList effects={effects} />
-      {needsForce && (
-        <Checkbox value={isForced} onChange={setForced}>
-          Delete it anyway. Its jobs are lost, and its workers stop.
-        </Checkbox>
-      )}
-    </Dialog>
-  );
-}
-
-function membersNote({ type, member_list: members, partition_details: partitions }: Group): string | undefined {
-  if (!members.length)
-    return ['sql', 'share'].includes(type) ? 'SQL workers are not members' : 'no consumer is connected';
-  if (type === 'share' || !partitions.length) return;
+  if (!partitions.length) return;
   const unassigned = partitions.filter((row) => !row.member).length;
   return unassigned ? `${plural(unassigned, 'partition')} unassigned` : 'all partitions assigned';
 }
 
-const isUnplaced = (group: Group, row: GroupPartition) =>
-  group.type !== 'share' && row.committed === null && row.lag > 0;
+function whyNoMembers({ type, connector }: Group): string {
+  if (connector !== null)
+    return `The sink connector ${connector} keeps its offsets in this group, without being a member.`;
+  return type === 'sql'
+    ? 'This group is consumed in SQL. Workers that call consume() are not members.'
+    : 'No consumer is connected.';
+}
 
-function Figures({ group }: { group: Group }): ReactNode {
+function Figures({ group, queue }: { group: Group; queue?: Queue }): ReactNode {
   const partitions = group.partition_details;
-  const lag = number(partitions.reduce((total, row) => total + Number(row.lag), 0));
-  const unplaced = partitions.filter((row) => isUnplaced(group, row)).length;
+  const lag = partitions.reduce((total, row) => total + Number(row.lag), 0);
+  const uncertain = partitions.filter((row) => row.is_lag_uncertain).length;
+  const ages = partitions.flatMap((row) => row.oldest_unread_seconds ?? []);
   const lastCommit = latestOf(partitions.map((row) => row.committed_at));
   return (
     <Tiles
       tiles={[
-        unplaced
-          ? ['Consumer lag', `up to ${lag}`, `no commit in ${plural(unplaced, 'partition')}`]
-          : ['Consumer lag', lag, `in ${plural(partitions.length, 'partition')}`],
-        ['Members', number(group.member_list.length), membersNote(group)],
+        [
+          'Consumer lag',
+          lagOf({ lag, is_lag_uncertain: uncertain > 0 }),
+          uncertain ? `no commit in ${plural(uncertain, 'partition')}` : `in ${plural(partitions.length, 'partition')}`,
+        ],
+        ['Time lag', timeLag(ages.length ? Math.max(...ages) : null, uncertain > 0)],
+        queue
+          ? ['Workers', number(group.member_list.length + queue.python_workers), 'Python workers and share consumers']
+          : ['Members', number(group.member_list.length), membersNote(group)],
         ['Generation', number(group.generation), group.assignor && `assignor: ${group.assignor}`],
-        ['Last commit', lastCommit || group.type === 'share' ? ago(lastCommit) : 'never'],
+        ['Last commit', lastCommit || queue ? ago(lastCommit) : 'never'],
       ]}
     />
   );
@@ -123,11 +118,7 @@ function Partitions({ group }: { group: Group }): ReactNode {
             cell: (row) => (row.committed === null ? muted('not committed') : number(row.committed)),
           },
           { title: 'End offset', kind: 'number optional', cell: (row) => number(row.end_offset) },
-          {
-            title: 'Lag',
-            kind: 'number',
-            cell: (row) => (isUnplaced(group, row) ? muted(`up to ${number(row.lag)}`) : number(row.lag)),
-          },
+          { title: 'Lag', kind: 'number', cell: lagOf },
           { title: 'Last commit', kind: 'number optional', cell: (row) => ago(row.committed_at) },
           !isQueue && { title: 'Member', kind: 'mono wrap optional', cell: owner },
         ]}
@@ -154,22 +145,30 @@ export function GroupPage({ name }: { name: string }): ReactNode {
   const { may } = useRights({ group: name });
   const load = useLoader({ name }, 5, async (signal) => {
     const group = await get<Group>(groupPath(name), {}, signal);
-    return { group, history: await get<History>(`${groupPath(name)}/history`, {}, signal) };
+    const queue = group.type === 'share' ? await get<Queue>(queuePath(name), {}, signal) : undefined;
+    return { group, queue, history: await get<History>(`${groupPath(name)}/history`, {}, signal) };
   });
-  const group = load.data?.group;
+  const { group, queue } = load.data ?? {};
+  const mayOpenConnector = useSession().may('describe_connectors');
   const resettable = useResettableTopics(may('reset_offsets') ? group : undefined);
   const isQueue = group?.type === 'share';
   const under = group && (
     <>
       {!isQueue && statePill(group)} {typeOf(group)}
       {group.topics.length > 0 && ' · '}
-      {topicLinks(group.topics)}
+      {topicLinks(group.topics)} {queue && queueFlags(queue)}
+      {group.connector !== null && (
+        <>
+          · used by the sink connector{' '}
+          {mayOpenConnector ? <a href={connectorPage(group.connector)}>{group.connector}</a> : group.connector}
+        </>
+      )}
     </>
   );
   return (
     <>
       <Head title={name} under={under} crumb={isQueue ? ['Queues', '/console/queues'] : ['Groups', '/console/groups']}>
-        {group && may('delete_group') && (isQueue || !group.member_list.length) && (
+        {group && may('delete_group') && (
           <Opener kind="danger" dialog={<DeleteGroup group={group} />}>
             Delete
           </Opener>
@@ -184,19 +183,10 @@ export function GroupPage({ name }: { name: string }): ReactNode {
       <Loaded load={load}>
         {({ group, history }) => (
           <>
-            <Figures group={group} />
+            <Figures group={group} queue={queue} />
             <div className="grid">
               {group.topics.length > 0 && <LagChart group={group} history={history} />}
-              {!isQueue && (
-                <Members
-                  members={group.member_list}
-                  whenEmpty={
-                    group.type === 'sql'
-                      ? 'This group is consumed in SQL. Workers that call consume() are not members.'
-                      : 'No consumer is connected.'
-                  }
-                />
-              )}
+              {!isQueue && <Members members={group.member_list} whenEmpty={whyNoMembers(group)} />}
               {group.topics.length > 0 && <Partitions group={group} />}
             </div>
           </>

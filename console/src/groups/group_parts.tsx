@@ -7,7 +7,7 @@ import type { Integer } from '../core/exact_json';
 import { number, secondsSince, span } from '../core/format';
 import { Card, Note, Tabs } from '../parts/layout';
 import { Table } from '../parts/table';
-import { ago, pill, unknown } from '../parts/values';
+import { ago, muted, pill, unknown } from '../parts/values';
 
 export interface Member {
   member: string;
@@ -26,6 +26,8 @@ export interface GroupPartition {
   committed_at: string | null;
   end_offset: Integer;
   lag: Integer;
+  is_lag_uncertain: boolean;
+  oldest_unread_seconds: number | null;
   member: string | null;
 }
 
@@ -42,6 +44,7 @@ export interface Group extends GroupKind {
   assignor: string | null;
   partition_details: GroupPartition[];
   member_list: Member[];
+  connector: string | null;
 }
 
 export const groupPath = (name: string): string => `/groups/${part(name)}`;
@@ -61,12 +64,38 @@ export const typeOf = ({ type, protocol_type: protocol }: GroupKind): string =>
 export const statePill = ({ state }: GroupKind): ReactNode =>
   pill(state, state === 'Stable' ? 'good' : state === 'Empty' ? undefined : 'warn');
 
-// The age of the oldest unread record, highlighted after a minute.
-export function timeLag(since: string | null): ReactNode {
-  if (!since) return unknown('No lag');
-  const seconds = secondsSince(since);
+// A row of GET /groups.
+export interface ListedGroup extends GroupKind {
+  members: number;
+  lag: Integer;
+  is_lag_uncertain: boolean;
+  oldest_unread_at: string | null;
+  committed_at: string | null;
+  total: number;
+}
+
+export const groupLink = ({ type, group }: GroupKind): ReactNode => (
+  <a href={(type === 'share' ? queuePage : groupPage)(group)}>{group}</a>
+);
+
+// Without a commit, the broker does not know where a group's consumers are.
+export const lagOf = ({
+  lag,
+  is_lag_uncertain: isUncertain,
+}: {
+  lag: Integer;
+  is_lag_uncertain: boolean;
+}): ReactNode => (isUncertain ? muted(`up to ${number(lag)}`) : number(lag));
+
+// The age of the oldest unread record or available job, highlighted after a minute.
+export function timeLag(seconds: number | null, isUncertain = false): ReactNode {
+  if (seconds === null) return unknown('No lag');
+  if (isUncertain) return muted(`up to ${span(seconds)}`);
   return seconds > 60 ? pill(span(seconds), 'warn') : span(seconds);
 }
+
+export const timeLagSince = (time: string | null, isUncertain?: boolean): ReactNode =>
+  timeLag(time === null ? null : secondsSince(time), isUncertain);
 
 export function QueueTabs({ name, current }: { name: string; current: 'Jobs' | 'Offsets' }): ReactNode {
   return (
@@ -100,9 +129,16 @@ const nameOf = (row: Member) => (
   </>
 );
 
-export function Members({ members, whenEmpty }: { members: Member[]; whenEmpty: string }): ReactNode {
+interface MembersProps {
+  title?: string;
+  aside?: ReactNode;
+  members: Member[];
+  whenEmpty: string;
+}
+
+export function Members({ title = 'Members', aside, members, whenEmpty }: MembersProps): ReactNode {
   return (
-    <Card title="Members">
+    <Card title={title} aside={aside}>
       {members.length ? (
         <Table
           label="Members"

@@ -1,8 +1,6 @@
 // The list of consumer groups of all types, highest lag first.
 
 import type { ReactNode } from 'react';
-import { groupPage, queuePage } from '../core/addresses';
-import type { Integer } from '../core/exact_json';
 import { number, plural } from '../core/format';
 import { useApi } from '../core/loader';
 import { useQuery } from '../core/router';
@@ -11,38 +9,19 @@ import { Empty, Head } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { type Column, Table, Truncation } from '../parts/table';
 import { ago, muted, unknown } from '../parts/values';
-import { type GroupKind, statePill, timeLag, typeOf } from './group_parts';
+import { type ListedGroup, groupLink, lagOf, statePill, timeLagSince, typeOf } from './group_parts';
 
-interface Row extends GroupKind {
-  members: number;
-  lag: Integer;
-  oldest_unread_at: string | null;
-  committed_at: string | null;
-  total: number;
-}
-
-// Without a commit, the broker does not know where a group's consumers are.
-const isUnplaced = (row: Row) => row.type !== 'share' && row.committed_at === null && row.lag > 0;
-
-const columns: Column<Row>[] = [
-  {
-    title: 'Group',
-    kind: 'name',
-    cell: (row) => <a href={(row.type === 'share' ? queuePage : groupPage)(row.group)}>{row.group}</a>,
-  },
+const columns: Column<ListedGroup>[] = [
+  { title: 'Group', kind: 'name', cell: groupLink },
   { title: 'Type', kind: 'optional', cell: typeOf },
   { title: 'State', cell: (row) => (row.type === 'share' ? unknown('A queue has no state') : statePill(row)) },
   { title: 'Topics', kind: 'wrap optional', cell: (row) => row.topics.join(', ') },
   { title: 'Members', kind: 'number optional', cell: (row) => number(row.members) },
-  {
-    title: 'Lag',
-    kind: 'number',
-    cell: (row) => (isUnplaced(row) ? muted(`up to ${number(row.lag)}`) : number(row.lag)),
-  },
+  { title: 'Lag', kind: 'number', cell: lagOf },
   {
     title: 'Time lag',
     kind: 'number optional',
-    cell: (row) => (isUnplaced(row) ? unknown() : timeLag(row.oldest_unread_at)),
+    cell: (row) => timeLagSince(row.oldest_unread_at, row.is_lag_uncertain),
   },
   {
     title: 'Last commit',
@@ -53,7 +32,7 @@ const columns: Column<Row>[] = [
 
 export function GroupsPage(): ReactNode {
   const { search } = useQuery('search');
-  const load = useApi<{ groups: Row[] }>('/groups', { search: search.trim() }, 5);
+  const load = useApi<{ groups: ListedGroup[] }>('/groups', { search: search.trim() }, 5);
   const total = load.data && (load.data.groups[0]?.total ?? 0);
   return (
     <>

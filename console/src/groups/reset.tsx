@@ -1,15 +1,17 @@
 // The dialog that previews and resets the offsets of a group.
 
-import type { ReactNode } from 'react';
-import { ask, send } from '../core/api';
+import { type ReactNode, useState } from 'react';
+import { ask, hasCode, send } from '../core/api';
 import type { Integer } from '../core/exact_json';
 import { number, plural } from '../core/format';
 import { useApi, useLoader } from '../core/loader';
+import { type Effect, useBound } from '../parts/deletion';
 import { Dialog } from '../parts/dialog';
 import { Checkbox, Radio, Select, TextField, TimeField, partitionChoices, useForm } from '../parts/fields';
+import { present } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { Table } from '../parts/table';
-import { muted } from '../parts/values';
+import { commaSeparated, muted } from '../parts/values';
 import { distance } from '../topics/settings';
 import { type Group, groupPath } from './group_parts';
 
@@ -20,20 +22,29 @@ interface Reset {
   end_offset: Integer;
   replayed: Integer | null;
   skipped: Integer | null;
+  running: number;
 }
 
-function effectOf({ committed, next_offset: next, end_offset: end, replayed, skipped }: Reset): ReactNode {
-  if (committed === null) return `reads ${plural(distance(next, end), 'record')}; its current position is unknown`;
+interface Result {
+  partitions: Reset[];
+  effects: Effect[];
+}
+
+// The broker counts offsets, which include transaction markers, and aborted or removed records.
+function effectOf({ next_offset: next, end_offset: end, replayed, skipped, running }: Reset, noun: string): ReactNode {
+  const upTo = (count: Integer) => `up to ${plural(count, noun)}`;
+  if (replayed === null) return `reads ${upTo(distance(next, end))}; its current position is unknown`;
   if (!replayed && !skipped) return muted('unchanged');
-  return (
-    <>
-      {replayed ? `${plural(replayed, 'record')} replayed${skipped ? ', ' : ''}` : null}
-      {skipped ? <strong>{plural(skipped, 'record')} skipped</strong> : null}
-    </>
+  return commaSeparated(
+    present<ReactNode>([
+      replayed > 0 && `${upTo(replayed)} replayed`,
+      skipped! > 0 && <strong>{upTo(skipped!)} skipped</strong>,
+      running > 0 && <strong>including {number(running)} running</strong>,
+    ]),
   );
 }
 
-function Preview({ partitions }: { partitions: Reset[] }): ReactNode {
+function Preview({ partitions, noun }: { partitions: Reset[]; noun: string }): ReactNode {
   return (
     <div className="card">
       <Table
@@ -48,7 +59,7 @@ function Preview({ partitions }: { partitions: Reset[] }): ReactNode {
             cell: (row) => (row.committed === null ? 'not committed' : number(row.committed)),
           },
           { title: 'New offset', kind: 'number', cell: (row) => number(row.next_offset) },
-          { title: 'Effect', cell: effectOf },
+          { title: 'Effect', cell: (row) => effectOf(row, noun) },
         ]}
       />
     </div>
@@ -65,6 +76,16 @@ function EffectOnJobs({ skips }: { skips: boolean }): ReactNode {
     </p>
   );
 }
+
+// What the user confirms by forcing the reset.
+function interruption({ type, member_list: { length: members } }: Group, running: Integer): string {
+  if (type !== 'share')
+    return `The group has ${plural(members, 'member')}. Their partitions are revoked immediately, and they resume from the new offsets when they rejoin.`;
+  const users = present([members > 0 && plural(members, 'member'), running > 0 && plural(running, 'running job')]);
+  return `${users.length ? `The queue has ${users.join(' and ')}. ` : ''}Revoke all leases. An interrupted job can run twice at once, until its worker notices.`;
+}
+
+const isUnchanged = (row: Reset) => row.committed === row.next_offset && !row.replayed && !row.skipped;
 
 type Kind = '' | 'earliest' | 'latest' | 'time' | 'offset';
 
@@ -87,9 +108,15 @@ export function ResetOffsets({ seen, topics }: { seen: Group; topics: string[] }
     ? { topic: form.topic, target, ...(form.partition && { partition: Number(form.partition) }) }
     : false;
   const preview = useLoader(request, 3, (signal) =>
-    ask<{ partitions: Reset[] }>(`${path}/offsets`, { ...request, preview: true }, signal),
+    ask<Result>(`${path}/offsets`, { ...request, preview: true }, signal),
   );
-  const members = group.member_list.length;
+  const bound = useBound(preview);
+  const isQueue = group.type === 'share';
+  const running = preview.data?.effects.find(({ kind }) => kind === 'running')?.count ?? 0;
+  const needsForce = group.member_list.length > 0 || running > 0;
+  // Short jobs come and go between two previews, so the checkbox stays.
+  const [offersForce, setOffersForce] = useState(false);
+  if (needsForce && !offersForce) setOffersForce(true);
   const partitionCount = group.partition_details.filter((row) => row.topic === form.topic).length;
 
   function chooseTopic(topic: string) {
@@ -97,11 +124,18 @@ export function ResetOffsets({ seen, topics }: { seen: Group; topics: string[] }
     bind('partition').onChange('');
   }
   async function reset() {
-    const { partitions } = await send<{ partitions: Reset[] }>('POST', `${path}/offsets`, {
-      ...request,
-      force: members > 0 && form.force,
-    });
-    return `The offsets of ${group.group} have been reset in ${plural(partitions.length, 'partition')} of ${form.topic}.`;
+    try {
+      const { partitions } = await bound.apply((shown) =>
+        send<Result>('POST', `${path}/offsets`, { ...request, force: form.force, ...shown }),
+      );
+      const changed = partitions.filter((row) => !isUnchanged(row)).length;
+      return changed
+        ? `The offsets of ${group.group} have been reset in ${plural(changed, 'partition')} of ${form.topic}.`
+        : `The offsets of ${group.group} are unchanged.`;
+    } catch (failure) {
+      if (isQueue && hasCode(failure, 'offsets_rejected')) setOffersForce(true);
+      throw failure;
+    }
   }
 
   const radio = { group: 'kind', ...bind('kind') };
@@ -109,7 +143,7 @@ export function ResetOffsets({ seen, topics }: { seen: Group; topics: string[] }
     <Dialog
       title={`Reset offsets of ${group.group}`}
       button={preview.data ? `Reset ${plural(preview.data.partitions.length, 'partition')}` : 'Reset'}
-      isReady={Boolean(preview.data) && !preview.failure && (!members || form.force)}
+      isReady={Boolean(preview.data) && !preview.failure && (!needsForce || form.force)}
       onSubmit={reset}
     >
       <div className="row">
@@ -148,17 +182,14 @@ export function ResetOffsets({ seen, topics }: { seen: Group; topics: string[] }
           {...bind('offset')}
         />
       )}
-      {request && <Loaded load={preview}>{({ partitions }) => <Preview partitions={partitions} />}</Loaded>}
-      {group.type === 'share' && <EffectOnJobs skips={form.kind !== 'earliest'} />}
-      {members > 0 && (
-        <Checkbox {...bind('force')}>
-          {`The group has ${plural(members, 'member')}. ${
-            group.type === 'share'
-              ? 'Their leases are revoked.'
-              : 'Their partitions are revoked immediately, and they resume from the new offsets when they rejoin.'
-          }`}
-        </Checkbox>
+      {request && (
+        <Loaded load={preview}>
+          {({ partitions }) => <Preview partitions={partitions} noun={isQueue ? 'job' : 'record'} />}
+        </Loaded>
       )}
+      {isQueue && <EffectOnJobs skips={form.kind !== 'earliest'} />}
+      {offersForce && <Checkbox {...bind('force')}>{interruption(group, running)}</Checkbox>}
+      {bound.offer}
     </Dialog>
   );
 }

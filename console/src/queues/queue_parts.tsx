@@ -31,18 +31,19 @@ export interface QueueKind {
   topics: string[];
   is_paused: boolean;
   is_ordered: boolean;
+  max_running: number | null;
 }
 
 export interface Queue extends QueueKind {
   topic_details: Backlog[];
   member_list: Member[];
+  python_workers: number;
   policy?: {
     max_attempts: number;
     lease_ms: Integer;
     backoff_ms: Integer | null;
     max_backoff_ms: Integer;
     max_hold_ms: Integer | null;
-    max_running: number | null;
   };
 }
 
@@ -54,6 +55,7 @@ export interface Job {
   event_type: string | null;
   payload: Bytes | null;
   payload_bytes: number | null;
+  offset: Integer | null;
   until?: string | null;
   timestamp?: string | null;
   member?: string | null;
@@ -85,7 +87,8 @@ export const invalidJobId = (text: string): string =>
 
 export const queueFlags = (queue: QueueKind): ReactNode => (
   <>
-    {queue.is_paused && pill('paused', 'warn')} {queue.is_ordered && pill('ordered')}
+    {queue.is_paused && pill('paused', 'warn')} {queue.is_ordered && pill('ordered')}{' '}
+    {queue.max_running !== null && pill(`limit ${number(queue.max_running)}`, 'accent')}
   </>
 );
 

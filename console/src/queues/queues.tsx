@@ -5,7 +5,7 @@ import { queuePage } from '../core/addresses';
 import { number, plural } from '../core/format';
 import { useApi } from '../core/loader';
 import { useQuery } from '../core/router';
-import { timeLag } from '../groups/group_parts';
+import { timeLagSince } from '../groups/group_parts';
 import { SearchBox } from '../parts/fields';
 import { Empty, Head } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
@@ -38,7 +38,7 @@ const columns: Column<Row>[] = [
     kind: 'number',
     cell: (row) => (row.dead_letters ? pill(deadLetterCount(row), 'bad') : deadLetterCount(row)),
   },
-  { title: 'Longest wait', kind: 'number optional', cell: (row) => timeLag(row.oldest_waiting_at) },
+  { title: 'Time lag', kind: 'number optional', cell: (row) => timeLagSince(row.oldest_waiting_at) },
 ];
 
 export function QueuesPage(): ReactNode {
