@@ -3,6 +3,7 @@
 import contextlib
 
 import pytest
+from selenium.webdriver.common.keys import Keys
 
 import share_consumer
 from credentials import set_user
@@ -174,10 +175,10 @@ def test_all_dead_jobs_of_one_task_are_retried_or_discarded(browser, mailers):
     browser.fill("Task", "bill & send\n")
     browser.see("Dead jobs of bill & send", "250 jobs", "320\nof all tasks")
     browser.check_page("queue-task")
-    confirm(browser, "Retry all of this task", "Retry 250 jobs")
-    browser.see("250 jobs returned to the queue.", "No job of this task is dead")
+    confirm(browser, "Retry all", "Retry 250 jobs")
+    browser.see("250 jobs returned to the queue.", "No dead job has a task with the full name “bill & send”")
     browser.fill("Task", "digest\n")
-    confirm(browser, "Discard all of this task", "Discard 30 jobs")
+    confirm(browser, "Discard all", "Discard 30 jobs")
     assert tasks_in(mailers, "dead_letters") == {"welcome": 40}
     assert tasks_in(mailers, "jobs") == {"bill & send": 250}
 
@@ -191,8 +192,8 @@ def test_waiting_jobs_are_paged_and_all_of_one_task_are_cancelled(browser, maile
     browser.see("Page 2", "digest-101", "digest-200")
     browser.click("Previous")
     browser.see("Page 1", "digest-99")
-    confirm(browser, "Cancel all of this task", "Cancel 1,101 jobs")
-    browser.see("1,101 jobs cancelled.", "No job of this task is waiting")
+    confirm(browser, "Cancel all", "Cancel 1,101 jobs")
+    browser.see("1,101 jobs cancelled.", "No waiting job has a task with the full name “digest”")
     assert tasks_in(mailers, "jobs") == {"welcome": 40}
 
 
@@ -317,7 +318,7 @@ def test_a_reset_revokes_the_leases_of_a_share_consumer(browser, mailers):
         browser.open(mailers, "groups/mailers")
         browser.open_dialog("Reset offsets")
         browser.click("earliest offset")
-        browser.click("The group has 1 member. Their leases are revoked.")
+        browser.click("The queue has 1 member and 2 running jobs. Revoke all leases.")
         browser.click("Reset 1 partition")
         browser.see("have been reset")
         assert states(mailers, 0, 1) == ["waiting", "waiting"]
@@ -335,7 +336,7 @@ def test_a_job_that_a_reset_runs_again_is_no_longer_dead(browser, mailers):
     [preview] = browser.texts("dialog td:last-child")
     browser.click("Reset 1 partition")
     browser.see("have been reset")
-    assert preview == f"{sql(mailers.dsn, work)[0][0]} records replayed"
+    assert preview == f"up to {sql(mailers.dsn, work)[0][0]} jobs replayed"
     browser.click("Jobs")
     browser.see("Dead\n0")
     assert states(mailers, 0, 1) == ["completed", "cancelled"]
@@ -439,7 +440,7 @@ def test_a_mistyped_job_id_leads_back_to_the_queue(browser, mailers):
     browser.fill("Job ID", "9999999999999999999\n")
     browser.see("“9999999999999999999” is not a job ID")
     browser.fill("Job ID", "7\n")
-    browser.see('Topic "mails" has no job 7.')
+    browser.see("Queue mailers has no job 7.")
     browser.click("mailers")
     browser.see("Waiting jobs")
     browser.open(mailers, "queues/mailers/jobs/9999999999999999999")
@@ -494,6 +495,191 @@ def test_a_long_list_of_queues_says_what_it_lacks_and_is_searched(browser, maile
     browser.see("1 work queue found")
 
 
+def test_a_job_is_found_in_another_topic_of_the_queue(browser, mailers):
+    sql(mailers.dsn, "SELECT pgcursus.create_topic('texts', 1), pgcursus.configure_queue('mailers', topic => 'texts')")
+    browser.open(mailers, "queues/mailers?topic=texts")
+    browser.fill("Job ID", f"{FIRST_ID + 2}\n")
+    browser.see("On mails", "user2@example.com")
+    confirm(browser, "Cancel job", "Cancel 1 job")
+    assert states(mailers, 2) == ["cancelled"]
+
+
+def test_a_limit_is_shown_wherever_a_pause_is(browser, mailers):
+    sql(mailers.dsn, "SELECT pgcursus.configure_queue('mailers', max_running => 2)")
+    assert sql(mailers.dsn, f"SELECT count(*) {TAKE.format(5)}") == [["2"]]
+    browser.open(mailers, "queues")
+    browser.see("mailers limit 2")
+    browser.click("Overview")
+    browser.click("mailers")
+    browser.see("limit 2", "This queue has reached its limit of 2 running jobs.")
+    browser.click("Offsets")
+    browser.see("Start offset", "limit 2")
+
+
+def test_the_way_back_from_a_job_leads_to_its_page_of_the_list(browser, mailers):
+    publish(mailers, "welcome", 20)
+    reject(mailers, 60)
+    browser.open(mailers, "queues/mailers?task=welcome")
+    for page in 2, 3:
+        browser.click("Older")
+        browser.see(f"Page {page}")
+    browser.click(str(FIRST_ID + 1))
+    browser.see("State\ndead")
+    browser.driver.back()
+    browser.see("Page 3")
+    browser.click(str(FIRST_ID + 2))
+    confirm(browser, "Discard job", "Discard 1 job")
+    browser.click("mailers")
+    browser.see("Dead jobs of welcome", "Page 3")
+    assert states(mailers, 1, 2) == ["dead", "cancelled"]
+    browser.fill("Task", "")
+    browser.see("Page 1")
+
+
+def test_a_part_of_a_task_name_leads_to_the_task(browser, mailers):
+    publish(mailers, "tasks.alpha", 3)
+    reject(mailers, 43)
+    browser.open(mailers, "queues/mailers?task=alpha")
+    browser.see("No dead job has a task with the full name “alpha”. There are dead jobs of tasks.alpha.")
+    options = "return [...document.querySelector('input[list]').list.options].map((option) => option.value)"
+    assert browser.run(options) == ["tasks.alpha", "welcome"]
+    browser.click("tasks.alpha")
+    confirm(browser, "Discard all", "Discard 3 jobs")
+    assert tasks_in(mailers, "dead_letters") == {"welcome": 40}
+    browser.open(mailers, "queues/mailers")
+    browser.click("welcome")  # the label of a row
+    browser.see("Dead jobs of welcome")
+
+
+@pytest.mark.parametrize("verb", ["Retry", "Discard"])
+def test_the_click_that_applies_a_typed_task_also_opens_the_dialog(browser, mailers, verb):
+    publish(mailers, "digest", 3)
+    reject(mailers, 43)
+    browser.open(mailers, "queues/mailers")
+    browser.see("Dead jobs", "digest-3")
+    browser.fill("Task", "digest")
+    confirm(browser, f"{verb} all", f"{verb} 3 jobs")
+    assert tasks_in(mailers, "dead_letters") == {"welcome": 40}
+
+
+def test_cancelling_a_cancelled_job_reports_no_change(browser, mailers):
+    browser.open(mailers, "queues/mailers")
+    select(browser, 0)
+    sql(mailers.dsn, f"SELECT pgcursus.cancel_job('mailers', 'mails', {FIRST_ID})")
+    confirm(browser, "Cancel selected", "Cancel 1 job")
+    browser.see("0 jobs cancelled.")
+    assert sql(mailers.dsn, "SELECT count(*) FROM pgcursus.audit_log WHERE operation = 'cancel_job'") == [["0"]]
+
+
+@pytest.mark.parametrize("place", ["list", "task", "job"])
+def test_an_old_selection_does_not_retry_a_job_that_has_died_again(browser, mailers, place):
+    reject(mailers, 1)
+    browser.open(mailers, f"queues/mailers/jobs/{FIRST_ID}" if place == "job" else "queues/mailers?task=welcome")
+    if place == "list":
+        select(browser, 0)
+    browser.open_dialog({"list": "Retry selected", "task": "Retry all", "job": "Retry job"}[place])
+    browser.see("Retry 1 job")
+    sql(mailers.dsn, "SELECT pgcursus.redrive('mailers', 'mails')")
+    reject(mailers, 1)
+    assert states(mailers, 0) == ["dead"]
+    browser.click("Retry 1 job")
+    browser.see("0 jobs returned to the queue. 1 job died again")
+    assert states(mailers, 0) == ["dead"]
+
+
+def test_a_postponed_job_is_run_now(browser, mailers):
+    sql(mailers.dsn, f"SELECT pgcursus.postpone(receipt, '1 hour') {TAKE.format(3)}")
+    sql(
+        mailers.dsn,
+        "SELECT pgcursus.publish('mails', event_type => 'welcome', payload => 'x', deliver_at => now() + '1 day')",
+    )
+    browser.open(mailers, "queues/mailers?state=scheduled&task=welcome")
+    select(browser, 0, 40)
+    confirm(browser, "Run selected now", "Run 2 jobs now")
+    browser.see("1 job can run now. 1 job not postponed.")
+    browser.click(str(FIRST_ID + 1))
+    confirm(browser, "Run job now", "Run 1 job now")
+    assert states(mailers, 0, 1, 2) == ["waiting", "waiting", "scheduled"]
+    browser.click("mailers")
+    confirm(browser, "Run all now", "Run 1 job now")
+    assert states(mailers, 2, 40) == ["waiting", "scheduled"]
+    browser.see_no("Run all now")
+
+
+def test_the_focus_stays_in_the_list_after_an_action(browser, mailers):
+    browser.open(mailers, "queues/mailers")
+    select(browser, 0)
+    browser.open_dialog("Cancel selected")
+    browser.driver.find_element("css selector", "dialog button.main").send_keys(Keys.ENTER)
+    browser.see("1 job cancelled.", "Waiting\n39")
+    assert browser.run("return document.activeElement.matches('.jobs *')")
+    assert states(mailers, 0) == ["cancelled"]
+
+
+def test_a_queue_is_not_deleted_with_more_jobs_than_were_shown(browser, mailers):
+    browser.open(mailers, "groups/mailers")
+    browser.open_dialog("Delete")
+    browser.click("Delete it anyway")
+    browser.disturb("hold", "/effects/")
+    publish(mailers, "late", 1)
+    browser.click("Delete queue")
+    browser.see("Nothing was changed", "loses 41 jobs")
+    assert tasks_in(mailers, "jobs") == {"welcome": 40, "late": 1}
+    browser.click("Include whatever arrives")
+    browser.click("Delete queue")
+    browser.see("Deleted queue mailers")
+    assert sql(mailers.dsn, "SELECT count(*) FROM pgcursus.groups") == [["0"]]
+
+
+def test_a_job_that_starts_after_the_preview_of_a_reset_is_interrupted_only_after_a_confirmation(browser, mailers):
+    browser.open(mailers, "groups/mailers")
+    browser.open_dialog("Reset offsets")
+    browser.click("earliest offset")
+    browser.see("unchanged")
+    browser.disturb("hold", "POST .*/offsets")
+    browser.wait_until_held()
+    browser.restore(releases=False)
+    sql(mailers.dsn, f"SELECT count(*) {TAKE.format(1)}")
+    browser.click("Reset 1 partition")
+    browser.see('queue "mailers" has 1 running job', "Revoke all leases")
+    assert states(mailers, 0) == ["running"]
+    browser.restore()
+    browser.see("up to 1 job replayed, including 1 running")
+    browser.click("The queue has 1 running job")
+    browser.click("Reset 1 partition")
+    browser.see("have been reset")
+    assert states(mailers, 0) == ["waiting"]
+
+
+def test_the_jobs_of_a_share_consumer_are_limited_paused_and_deleted(browser, mailers):
+    member = share_consumer.Member(mailers, "mailers", "mails")
+    with contextlib.closing(member.connection):
+        assert share_consumer.set_config(member.connection, "mailers", "share.session.timeout.ms", "600000") == 0
+        browser.open(mailers, "queues/mailers?state=waiting")
+        browser.open_dialog("Limit")
+        browser.fill("Max running jobs", "2\n")
+        browser.see("limit 2")
+        select(browser, 0, 5)
+        assert len(member.heartbeat().fetch(max_records=5, share_acquire_mode=1)) == 2
+        confirm(browser, "Cancel selected", "Cancel 2 jobs")
+        browser.see("1 job cancelled. 1 job already running", "reached its limit", "mails: 0")
+        assert states(mailers, 0, 5) == ["running", "cancelled"]
+        [[name]] = sql(mailers.dsn, "SELECT member FROM pgcursus.members")
+        browser.fill("Job ID", f"{FIRST_ID}\n")
+        browser.see("State\nrunning", f"Member\n{name}")
+        assert not browser.texts(".head button")
+        browser.click("mailers")
+        confirm(browser, "Pause", "Pause the queue")
+        browser.click("Offsets")
+        browser.see("Workers\n1", "paused")
+        browser.open_dialog("Delete")
+        browser.see('Queue "mailers" has 1 worker.', "2 running", "A Kafka share consumer starts a new queue.")
+        browser.click("Delete it anyway")
+        browser.click("Delete queue")
+        browser.see("Deleted queue mailers")
+        assert sql(mailers.dsn, "SELECT count(*) FROM pgcursus.members") == [["0"]]
+
+
 def run_schedules(broker):
     """Makes the yearly schedules run now. The role of the one named orphan is gone."""
     sql(
@@ -527,6 +713,23 @@ def test_schedules_are_shown_with_their_runs_and_errors_also_on_a_phone(browser,
     assert len(browser.texts("table[aria-label=Schedules] a")) == 1
     browser.run(f"{box}.querySelector('a').click()")
     browser.see("sales", "cursus-schedule\nreport")
+
+
+def test_the_list_of_schedules_leads_to_the_last_job_in_each_queue(browser, mailers):
+    sql(mailers.dsn, "SELECT pgcursus.schedule('report', 'mails', '@yearly', payload => 'sales'::text)")
+    run_schedules(mailers)
+    [[job]] = sql(mailers.dsn, "SELECT last_id FROM pgcursus.schedules")
+    browser.open(mailers, "schedules")
+    browser.see("1 schedule")
+    browser.driver.find_element("css selector", "table a time").click()
+    browser.see(f"Job {job}", "sales")
+    sql(mailers.dsn, "SELECT pgcursus.configure_queue('archive', topic => 'mails')")
+    browser.open(mailers, "schedules")
+    browser.see("in archive, mailers")
+    browser.click("archive")
+    confirm(browser, "Cancel job", "Cancel 1 job")
+    calls = [f"(pgcursus.job_status('{queue}', 'mails', {job})).state" for queue in ("archive", "mailers")]
+    assert sql(mailers.dsn, f"SELECT {', '.join(calls)}") == [["cancelled", "waiting"]]
 
 
 def test_a_schedule_that_has_moved_to_another_topic_has_no_link_to_its_last_job(browser, mailers):
@@ -566,15 +769,17 @@ def test_next_runs_have_the_offset_of_their_own_side_of_daylight_saving_time(bro
 
 @pytest.fixture
 def log_in_with(browser, mailers, start_broker):
-    """Opens the queue, which has 3 dead jobs, as a user who has only these ACL entries, each "TYPE NAME OPERATION"."""
+    """Opens the queue, which has 3 dead jobs, as a user with these ACL entries, each "TYPE NAME OPERATION"."""
 
-    def log_in(*entries):
+    def log_in(*entries, permissions=""):
         reject(mailers, 3)
-        set_user(mailers.dsn, "ann", "", "password")
+        set_user(mailers.dsn, "ann", permissions, "password")
         for kind, name, operation in map(str.split, entries):
             sql(mailers.dsn, f"SELECT pgcursus.add_acl_entry('{kind}', '{name}', 'User:ann', '{operation}')")
-        browser.open(start_broker(mailers.dsn, enable_sasl=True), "queues/mailers")
+        broker = start_broker(mailers.dsn, enable_sasl=True)
+        browser.open(broker, "queues/mailers")
         browser.log_in("ann", "password")
+        return broker
 
     return log_in
 
@@ -606,6 +811,58 @@ def test_a_user_with_only_acl_entries_settles_dead_jobs_and_pauses_the_queue(bro
     confirm(browser, "Pause", "Pause the queue")
     assert states(mailers, 0, 1, 2) == ["cancelled", "waiting", "waiting"]
     assert sql(mailers.dsn, f"SELECT count(*) {TAKE.format(1)}") == [["0"]]
+
+
+def test_every_button_works_for_a_user_who_may_read_topics_and_use_groups(browser, mailers, log_in_with):
+    sql(mailers.dsn, "SELECT pgcursus.schedule('report', 'mails', '@yearly')")
+    log_in_with(permissions="topic.read,group")
+    select(browser, 0)
+    confirm(browser, "Discard selected", "Discard 1 job")
+    confirm(browser, "Retry all", "Retry 2 dead jobs")
+    assert states(mailers, 0, 1, 2) == ["cancelled", "waiting", "waiting"]
+    browser.see("report")
+    assert browser.texts(".head button") == []
+    for page, text in ("Queues", "1 work queue"), ("Schedules", "1 schedule"), ("Groups", "1 group"):
+        browser.click(page)
+        browser.see(text)
+    browser.click("mailers")
+    browser.click("Offsets")
+    browser.open_dialog("Delete")
+    assert browser.texts(".head button") == ["Delete"]
+    browser.click("Delete it anyway")
+    browser.click("Delete queue")
+    browser.see("Deleted queue mailers")
+    assert sql(mailers.dsn, "SELECT count(*) FROM pgcursus.groups") == [["0"]]
+    assert not [error for error in browser.logged_errors() if "403" in error]
+
+
+def test_a_user_with_only_acl_entries_sees_nothing_of_other_topics_and_queues(browser, mailers, log_in_with):
+    sql(
+        mailers.dsn,
+        """SELECT pgcursus.create_topic(t, 1), pgcursus.configure_queue('mailers', topic => t) FROM unnest('{described,secret}'::text[]) t;
+           SELECT pgcursus.configure_queue('spies', topic => 'mails'), pgcursus.schedule('report', 'mails', '@yearly')""",
+    )
+    publish(mailers, "spy", 7, "secret")
+    run_schedules(mailers)
+    broker = log_in_with("group mailers read", "topic mails read", "topic described describe")
+    browser.see("Waiting\n38")
+    assert "secret" not in browser.text()
+    browser.open(broker, f"queues/mailers/jobs/{FIRST_ID + 5}")
+    confirm(browser, "Cancel job", "Cancel 1 job")  # it has passed the topic that the user may only describe
+    assert states(mailers, 5) == ["cancelled"]
+    browser.open(broker, "groups/mailers")
+    browser.see("Consumer lag\n37")
+    browser.open(broker, "schedules")
+    browser.see("1 schedule")
+    assert "spies" not in browser.text() and browser.texts("table a time")
+
+
+def test_a_user_who_may_alter_the_configs_of_a_queue_sets_its_limit(browser, mailers, log_in_with):
+    log_in_with("group mailers describe", "group mailers alter_configs", "topic mails describe")
+    browser.open_dialog("Limit")
+    browser.fill("Max running jobs", "3\n")
+    browser.see("limit 3")
+    assert sql(mailers.dsn, "SELECT max_running FROM pgcursus.queue_configs") == [["3"]]
 
 
 def test_every_control_is_used(controls):

@@ -9,8 +9,8 @@ export const recordsPage = (topic: string, query?: Query): string =>
 export const groupPage = (group: string): string => `/console/groups/${part(group)}`;
 export const queuePage = (queue: string, query?: Query): string =>
   `/console/queues/${part(queue)}${queryString(query)}`;
-export const jobPage = (queue: string, topic: string, id: string | Integer): string =>
-  `/console/queues/${part(queue)}/jobs/${part(id)}${queryString({ topic })}`;
+export const jobPage = (queue: string, topic: string, id: string | Integer, query?: Query): string =>
+  `/console/queues/${part(queue)}/jobs/${part(id)}${queryString({ topic, ...query })}`;
 export const subjectPage = (subject: string, version?: number): string =>
   `/console/schemas/${part(subject)}${queryString({ version })}`;
 export const bucketPage = (bucket: string, key?: string): string =>

@@ -8,7 +8,7 @@ import { useLoader } from '../core/loader';
 import { Dialog } from '../parts/dialog';
 import { present } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
-import { type Collection, type JobFilter, collect, readJobs } from './job_pages';
+import { type Collection, type JobFilter, type SeenJob, collect, readJobs } from './job_pages';
 import { type Job, type Queue, type Source, queuePath, sourcePath } from './queue_parts';
 
 const idsPerRequest = 100;
@@ -16,7 +16,9 @@ const laterJobs = 'Jobs that are added to the list after this count are not incl
 
 export interface Action {
   verb: string;
+  adverb?: string; // follows the jobs
   states: Job['state'][];
+  appliesTo?(job: SeenJob): boolean; // within those states
   route: 'retry' | 'cancel' | 'discard';
   isDangerous?: boolean;
   consequence: string;
@@ -32,6 +34,16 @@ const actions: Action[] = [
     consequence: 'The backoff ends now, and the next free worker makes the next attempt.',
     outcome: 'can be retried now',
     whyNot: 'not in a backoff',
+  },
+  {
+    verb: 'Run',
+    adverb: 'now',
+    states: ['scheduled'],
+    appliesTo: (job) => job.offset !== null, // a job that was published with a delay is not in the log yet
+    route: 'retry',
+    consequence: 'The delay of a postponed job ends now. A job that was published with a delay keeps it.',
+    outcome: 'can run now',
+    whyNot: 'not postponed',
   },
   {
     verb: 'Cancel',
@@ -64,10 +76,27 @@ const actions: Action[] = [
   },
 ];
 
-export const actionsFor = (state: Job['state']): Action[] => actions.filter((action) => action.states.includes(state));
+// The actions that apply to at least one of the jobs.
+export const actionsFor = (state: Job['state'], jobs: SeenJob[]): Action[] =>
+  actions.filter(({ states, appliesTo }) => states.includes(state) && (!appliesTo || jobs.some(appliesTo)));
 
-// Either IDs, or all dead letters before an offset of the dead-letter topic.
-type Selection = { ids: string[] } | { before: Integer };
+// Such as "Run 3 jobs now".
+export const phrase = ({ verb, adverb }: Action, jobs: string): string => present([verb, jobs, adverb]).join(' ');
+
+// Without IDs, all dead jobs. `before` is an offset of the dead-letter topic, and excludes the jobs that die later.
+interface Selection {
+  ids?: string[];
+  before?: Integer;
+}
+
+// A dead letter that is still in the outbox has no offset yet.
+function selectionOf(jobs: SeenJob[]): Selection {
+  const offsets = jobs.flatMap((job) => job.dead_letter_offset ?? []);
+  return {
+    ids: [...new Set(jobs.map((job) => String(job.id)))],
+    before: offsets.length === jobs.length ? BigInt(offsets.reduce((a, b) => (a > b ? a : b), 0)) + 1n : undefined,
+  };
+}
 
 interface Step {
   changed: number;
@@ -78,10 +107,11 @@ interface Step {
 
 // Makes as many requests as the selection needs, and describes what they have done.
 async function perform(action: Action, source: Source, selection: Selection): Promise<string> {
-  const ids = 'ids' in selection ? selection.ids : [];
+  const { ids = [], before } = selection;
   const state = action.states.length === 1 ? action.states[0] : undefined;
-  const bodies: object[] = 'ids' in selection ? [] : [{ all: true, page: `letters:${selection.before}` }];
-  for (let at = 0; at < ids.length; at += idsPerRequest) bodies.push({ ids: ids.slice(at, at + idsPerRequest) });
+  const page = before === undefined ? undefined : `letters:${before}`;
+  const bodies: object[] = selection.ids ? [] : [{ all: true, page }];
+  for (let at = 0; at < ids.length; at += idsPerRequest) bodies.push({ ids: ids.slice(at, at + idsPerRequest), page });
   let [done, stuck] = [0, 0];
   try {
     for (let body of bodies) {
@@ -101,7 +131,7 @@ async function perform(action: Action, source: Source, selection: Selection): Pr
   return present([
     `${plural(done, 'job')} ${action.outcome}.`,
     others > 0 && `${plural(others, 'job')} ${action.whyNot}.`,
-    stuck > 0 && `${plural(stuck, 'job')} could not be returned.`,
+    stuck > 0 && `${plural(stuck, 'job')} ${ids.length ? 'died again since, or ' : ''}could not be returned.`,
   ]).join(' ');
 }
 
@@ -111,7 +141,7 @@ interface ConfirmationProps {
   jobs: string; // as in "Discard 3 jobs"
   title?: string;
   selection: Selection | undefined; // undefined: nothing, or not counted yet
-  onDone?(): void;
+  onDone?(): void; // once the dialog is gone, so that it can move the focus
   children?: ReactNode;
 }
 
@@ -124,15 +154,16 @@ function Confirmation({
   onDone,
   children,
 }: ConfirmationProps): ReactNode {
-  async function submit() {
+  async function submit(closed: AbortSignal) {
     const message = await perform(action, source, selection!);
-    onDone?.();
+    if (closed.aborted) onDone?.();
+    else closed.addEventListener('abort', () => queueMicrotask(() => onDone?.()));
     return message;
   }
   return (
     <Dialog
-      title={`${action.verb} ${title} of queue ${source.queue}?`}
-      button={`${action.verb} ${jobs}`}
+      title={`${phrase(action, `${title} of queue ${source.queue}`)}?`}
+      button={phrase(action, jobs)}
       dismissal="Back"
       isDangerous={action.isDangerous}
       isReady={selection !== undefined}
@@ -144,31 +175,42 @@ function Confirmation({
   );
 }
 
-export function confirmIds(action: Action, source: Source, ids: string[], onDone?: () => void): ReactElement {
+export function confirmJobs(action: Action, source: Source, seen: SeenJob[], onDone: () => void): ReactElement {
+  const selection = selectionOf(seen);
+  const ids = selection.ids!;
   const title = ids.length === 1 ? `job ${ids[0]}` : undefined;
-  return <Confirmation {...{ action, source, title, onDone }} jobs={plural(ids.length, 'job')} selection={{ ids }} />;
+  return <Confirmation {...{ action, source, title, selection, onDone }} jobs={plural(ids.length, 'job')} />;
 }
 
-function AllOfTask({ action, filter }: { action: Action; filter: JobFilter }): ReactNode {
+interface AllProps {
+  action: Action;
+  filter: JobFilter;
+  onDone(): void;
+}
+
+function AllOfTask({ action, filter, onDone }: AllProps): ReactNode {
   const load = useLoader<Collection>(
     filter,
     ({ next }) => (next === null ? null : 0),
     (signal, found) => collect(filter, found, signal),
   );
-  const ids = load.data?.next === null ? [...load.data.ids] : undefined;
+  const seen = load.data?.next === null ? [...load.data.jobs.values()] : undefined;
+  const selection = seen && selectionOf(seen.filter(action.appliesTo ?? (() => true)));
+  const ids = selection?.ids;
   return (
     <Confirmation
       action={action}
       source={filter}
       jobs={ids ? plural(ids.length, 'job') : 'all jobs'}
       title={`${ids ? plural(ids.length, `${filter.state} job`) : `all ${filter.state} jobs`}`}
-      selection={ids?.length ? { ids } : undefined}
+      selection={ids?.length ? selection : undefined}
+      onDone={onDone}
     >
       <Loaded load={load}>
         {(found) => (
           <p>
-            {ids ? 'These are all' : `Counting… ${plural(found.ids.size, 'job')} so far, of all`} {filter.state} jobs of
-            the task {filter.task} in topic {filter.topic}. {ids && laterJobs}
+            {ids ? 'These are all' : `Counting… ${plural(found.jobs.size, 'job')} so far, of all`} {filter.state} jobs
+            of the task {filter.task} in topic {filter.topic}. {ids && laterJobs}
           </p>
         )}
       </Loaded>
@@ -186,7 +228,7 @@ async function countDeadJobs(filter: JobFilter, signal: AbortSignal) {
   return { count, selection: newest === undefined ? undefined : { before: BigInt(newest!) + 1n } };
 }
 
-function AllDead({ action, filter }: { action: Action; filter: JobFilter }): ReactNode {
+function AllDead({ action, filter, onDone }: AllProps): ReactNode {
   type Counted = Awaited<ReturnType<typeof countDeadJobs>>;
   const load = useLoader<Counted>(filter, null, async (signal, counted) => counted ?? countDeadJobs(filter, signal));
   return (
@@ -195,6 +237,7 @@ function AllDead({ action, filter }: { action: Action; filter: JobFilter }): Rea
       source={filter}
       jobs={load.data?.count ?? 'all dead jobs'}
       selection={load.data?.selection}
+      onDone={onDone}
     >
       <Loaded load={load}>
         {() => (
@@ -209,5 +252,5 @@ function AllDead({ action, filter }: { action: Action; filter: JobFilter }): Rea
 
 export const offersAll = ({ state, task }: JobFilter): boolean => state === 'dead' || task !== '';
 
-export const confirmAll = (action: Action, filter: JobFilter): ReactElement =>
-  filter.task ? <AllOfTask action={action} filter={filter} /> : <AllDead action={action} filter={filter} />;
+export const confirmAll = (props: AllProps): ReactElement =>
+  props.filter.task ? <AllOfTask {...props} /> : <AllDead {...props} />;

@@ -4,7 +4,6 @@ import type { ReactNode } from 'react';
 import { queuePage, recordsPage } from '../core/addresses';
 import { ApiError, get, hasCode } from '../core/api';
 import { bytesOf } from '../core/bytes';
-import type { Integer } from '../core/exact_json';
 import { full, number, size } from '../core/format';
 import { useLoader } from '../core/loader';
 import { useQuery } from '../core/router';
@@ -14,7 +13,7 @@ import { Loaded } from '../parts/loaded';
 import { type Tone, muted, pill, topicLinks } from '../parts/values';
 import type { Contents } from '../records/record';
 import { Content, Headers } from '../records/record_details';
-import { actionsFor, confirmIds } from './actions';
+import { actionsFor, confirmJobs, phrase } from './actions';
 import {
   type Job,
   type Queue,
@@ -29,7 +28,6 @@ import {
 interface Details extends Job, Contents {
   topic: string;
   partition: number | null;
-  offset: Integer | null;
   metadata: string | null;
   is_discarded: boolean;
 }
@@ -106,39 +104,55 @@ function JobRecord({ job }: { job: Details }): ReactNode {
   );
 }
 
-// Without a topic, it looks in each of the queue's.
-async function readJob(queue: string, named: string, id: string, signal: AbortSignal): Promise<Details> {
-  const topics = named ? [named] : (await get<Queue>(queuePath(queue), {}, signal)).topics;
-  for (const topic of topics) {
+// It looks in the `named` topic first, because the same negative ID can be in several. With `searches`, or without a
+// topic, it goes on to the queue's others.
+async function readJob(
+  queue: string,
+  named: string,
+  searches: boolean,
+  id: string,
+  signal: AbortSignal,
+): Promise<Details> {
+  const isAnywhere = searches || !named;
+  const others = isAnywhere ? (await get<Queue>(queuePath(queue), {}, signal)).topics : [];
+  let denial: unknown;
+  for (const topic of new Set(named ? [named, ...others] : others)) {
     try {
       return { ...(await get<Details>(`${sourcePath({ queue, topic })}/jobs/${id}`, {}, signal)), topic };
     } catch (failure) {
-      if (named || !hasCode(failure, 'job_not_found')) throw failure;
+      if (isAnywhere && failure instanceof ApiError && failure.status === 403) denial = failure;
+      else if (!hasCode(failure, 'job_not_found')) throw failure;
     }
   }
-  throw new ApiError(404, 'job_not_found', `Queue ${queue} has no job ${id}.`);
+  const where = isAnywhere ? '' : ` in topic ${named}`;
+  const forgotten = 'A job is also unknown after a reset has skipped it, or retention has removed it.';
+  throw denial ?? new ApiError(404, 'job_not_found', `Queue ${queue} has no job ${id}${where}. ${forgotten}`);
 }
 
 export function JobPage({ queue, id }: { queue: string; id: string }): ReactNode {
-  const { topic } = useQuery('topic');
-  const load = useLoader(isJobId(id) && { queue, topic, id }, 5, (signal) => readJob(queue, topic, id, signal));
+  const { find, ...list } = useQuery('find', 'topic', 'state', 'task', 'pages'); // the list that the user came from
+  const load = useLoader(isJobId(id) && { queue, topic: list.topic, find, id }, 5, (signal) =>
+    readJob(queue, list.topic, find !== '', id, signal),
+  );
   const job = load.data;
   // A user who may see a job may change it. A dead one also needs its dead letter, which has the time of the failure.
-  const actions = job && (job.state !== 'dead' || job.failed_at) ? actionsFor(job.state) : [];
+  const actions = job && (job.state !== 'dead' || job.failed_at) ? actionsFor(job.state, [job]) : [];
   return (
     <>
       <Head
         title={`Job ${id}`}
         under={job && <>On {topicLinks([job.topic])}</>}
-        crumb={[queue, queuePage(queue, { topic })]}
+        crumb={[queue, queuePage(queue, list)]}
       >
         {actions.map((action) => (
           <Opener
             key={action.route}
             kind={action.isDangerous ? 'danger' : undefined}
-            dialog={confirmIds(action, { queue, topic: job!.topic }, [id])}
+            dialog={confirmJobs(action, { queue, topic: job!.topic }, [job!], () =>
+              document.getElementById('page')?.focus(),
+            )}
           >
-            {`${action.verb} job`}
+            {phrase(action, 'job')}
           </Opener>
         ))}
       </Head>

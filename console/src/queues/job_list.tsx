@@ -1,25 +1,32 @@
 // A page of a queue's jobs in one state, from which jobs are selected and changed.
 
-import { type ReactNode, useState } from 'react';
-import { jobPage, recordsPage } from '../core/addresses';
+import { type ReactNode, useRef, useState } from 'react';
+import { jobPage, queuePage, recordsPage } from '../core/addresses';
 import { number, plural } from '../core/format';
 import { useLoader } from '../core/loader';
-import { useCursors } from '../parts/cursors';
+import { useQuery } from '../core/router';
+import { useCursorsInAddress } from '../parts/cursors';
 import { Opener } from '../parts/dialog';
 import { Note } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { type Column, Pager, Table } from '../parts/table';
-import { ago, count, muted, pill, unknown } from '../parts/values';
-import { actionsFor, confirmAll, confirmIds, offersAll } from './actions';
+import { ago, commaSeparated, count, muted, pill, unknown } from '../parts/values';
+import { actionsFor, confirmAll, confirmJobs, offersAll, phrase } from './actions';
 import { type Collection, type JobFilter, type JobPage, collect, idsOf, readJobs } from './job_pages';
-import { type Job, type ListedState, negativeIds, nextStep } from './queue_parts';
+import { type Job, negativeIds, nextStep } from './queue_parts';
 
 const maxCountedPages = 10;
 
-function summaryOf({ event_type: task, payload, payload_bytes: bytes }: Job): ReactNode {
+const taskLink = ({ queue, topic, state }: JobFilter, task: string): ReactNode => (
+  <a className="pill" href={queuePage(queue, { topic, state, task })} title="Show only the jobs of this task">
+    {task}
+  </a>
+);
+
+function summaryOf({ event_type: task, payload, payload_bytes: bytes }: Job, filter: JobFilter): ReactNode {
   return (
     <>
-      {task && pill(task)}{' '}
+      {task && taskLink(filter, task)}{' '}
       {typeof payload === 'string'
         ? payload.slice(0, 200)
         : payload
@@ -30,8 +37,9 @@ function summaryOf({ event_type: task, payload, payload_bytes: bytes }: Job): Re
 }
 
 // The columns after the ID. A traceback is shown in full only on the job's page.
-function columnsOf(state: ListedState, deadLetterTopic?: string): Column<Job>[] {
-  const payload: Column<Job> = { title: 'Payload', kind: 'mono clipped', cell: summaryOf };
+function columnsOf(filter: JobFilter, deadLetterTopic?: string): Column<Job>[] {
+  const { state } = filter;
+  const payload: Column<Job> = { title: 'Payload', kind: 'mono clipped', cell: (job) => summaryOf(job, filter) };
   const optionalPayload = { ...payload, kind: 'mono clipped optional' };
   const attempts: Column<Job> = { title: 'Attempts', kind: 'number optional', cell: (job) => count(job.attempts) };
   const error: Column<Job> = {
@@ -83,6 +91,7 @@ interface JobTableProps {
 
 function JobTable({ title, filter, page, selected, onSelect }: JobTableProps): ReactNode {
   const ids = idsOf(page.jobs);
+  const place = useQuery('state', 'task', 'pages');
   const choice: Column<Job> | false = onSelect && {
     title: (
       <>
@@ -109,13 +118,13 @@ function JobTable({ title, filter, page, selected, onSelect }: JobTableProps): R
       ),
   };
   const link = ({ id }: Job) =>
-    id === null ? unknown() : <a href={jobPage(filter.queue, filter.topic, id)}>{String(id)}</a>;
+    id === null ? unknown() : <a href={jobPage(filter.queue, filter.topic, id, place)}>{String(id)}</a>;
   return (
     <Table
       label={title}
       rows={page.jobs}
       keyOf={(job, i) => (job.id === null ? `row ${i}` : `${job.id} ${job.dead_letter_offset}`)}
-      columns={[choice, { title: 'ID', kind: 'id', cell: link }, ...columnsOf(filter.state, page.deadLetterTopic)]}
+      columns={[choice, { title: 'ID', kind: 'id', cell: link }, ...columnsOf(filter, page.deadLetterTopic)]}
     />
   );
 }
@@ -126,30 +135,68 @@ function useTaskCount(filter: JobFilter): string | undefined {
     let found: Collection | undefined;
     for (let pages = 0; pages < maxCountedPages && found?.next !== null; pages++)
       found = await collect(filter, found, signal);
-    return `${found!.next === null ? '' : 'at least '}${plural(found!.ids.size, 'job')}`;
+    return `${found!.next === null ? '' : 'at least '}${plural(found!.jobs.size, 'job')}`;
   }).data;
 }
 
-// Its parent gives it a key for each filter, because a selection belongs to one.
-export function JobList({ title: stateTitle, filter }: { title: string; filter: JobFilter }): ReactNode {
+interface NoJobsProps {
+  filter: JobFilter;
+  tasks: string[];
+}
+
+// The filter needs a task's full name, so it offers those that contain the text, or else all.
+function NoJobs({ filter, tasks }: NoJobsProps): ReactNode {
+  const { state, task } = filter;
+  if (!task) return `No job is ${state}.`;
+  const others = tasks.filter((each) => each !== task);
+  const similar = others.filter((each) => each.toLowerCase().includes(task.toLowerCase()));
+  const links = (similar.length ? similar : others).map((each) => taskLink(filter, each));
+  return (
+    <>
+      No {state} job has a task with the full name “{task}”.
+      {links.length > 0 && (
+        <>
+          {' '}
+          There are {state} jobs of {commaSeparated(links)}.
+        </>
+      )}
+    </>
+  );
+}
+
+// `tasks` are some of those that have jobs in this state.
+export function JobList({ title: stateTitle, filter, tasks }: NoJobsProps & { title: string }): ReactNode {
   const { state, task } = filter;
   const title = `${stateTitle} jobs${task ? ` of ${task}` : ''}`;
-  const cursors = useCursors(filter);
+  const cursors = useCursorsInAddress();
   const from = cursors.current;
   const load = useLoader({ filter, from }, 5, (signal) => readJobs(filter, from, state === 'dead' ? 25 : 100, signal));
   const taskCount = useTaskCount(filter);
   // The page from which jobs are selected stays on the screen.
-  const [selection, setSelection] = useState<{ page: JobPage; ids: string[] }>();
+  const [selection, setSelection] = useState<{ task: string; page: JobPage; ids: string[] }>();
+  if (selection && selection.task !== task) setSelection(undefined);
   const selected = selection?.ids ?? [];
   const page = selection?.page ?? load.data;
-  const actions = actionsFor(state);
-  const hasJobs = page && (page.jobs.length > 0 || from !== undefined);
+  // A click on a button also applies a task that has been typed. The buttons therefore stay while its jobs are loaded.
+  const [hasJobs, setHasJobs] = useState(false);
+  const findsJobs = page ? page.jobs.length > 0 || from !== undefined : hasJobs && !load.failure;
+  if (findsJobs !== hasJobs) setHasJobs(findsJobs);
+  const actions = actionsFor(state, page?.jobs ?? []);
+  const selectedJobs = page?.jobs.filter((job) => selected.includes(String(job.id))) ?? [];
   const pager = page && cursors.pager(page.next);
+  // The button that has opened the dialog is disabled or gone afterwards, and cannot keep the focus.
+  const heading = useRef<HTMLHeadingElement>(null);
+  function onDone() {
+    setSelection(undefined);
+    heading.current?.focus();
+  }
   return (
     <section className="card jobs">
       <header>
         <div>
-          <h2>{title}</h2>
+          <h2 ref={heading} tabIndex={-1}>
+            {title}
+          </h2>
           {taskCount && muted(taskCount)}
           {selection && muted(`${number(selected.length)} selected; the list is not being updated`)}
         </div>
@@ -160,9 +207,9 @@ export function JobList({ title: stateTitle, filter }: { title: string; filter: 
                 key={action.route}
                 kind={action.isDangerous ? 'danger' : undefined}
                 disabled={!selection}
-                dialog={confirmIds(action, filter, selected, () => setSelection(undefined))}
+                dialog={confirmJobs(action, filter, selectedJobs, onDone)}
               >
-                {`${action.verb} selected`}
+                {phrase(action, 'selected')}
               </Opener>
             ))}
           {hasJobs &&
@@ -172,9 +219,9 @@ export function JobList({ title: stateTitle, filter }: { title: string; filter: 
                 key={action.route}
                 kind={action.isDangerous ? 'danger' : undefined}
                 disabled={Boolean(selection)}
-                dialog={confirmAll(action, filter)}
+                dialog={confirmAll({ action, filter, onDone })}
               >
-                {`${action.verb} all${task ? ' of this task' : ''}`}
+                {phrase(action, 'all')}
               </Opener>
             ))}
         </div>
@@ -188,15 +235,19 @@ export function JobList({ title: stateTitle, filter }: { title: string; filter: 
                 filter={filter}
                 page={shown}
                 selected={selected}
-                onSelect={actions.length > 0 && ((ids) => setSelection(ids.length ? { page: shown, ids } : undefined))}
+                onSelect={
+                  actions.length > 0 && ((ids) => setSelection(ids.length ? { task, page: shown, ids } : undefined))
+                }
               />
             ) : (
               <Note>
-                {shown.next !== null
-                  ? 'None found so far. The next page continues the search.'
-                  : from !== undefined
-                    ? 'There are no further jobs.'
-                    : `No job${task ? ' of this task' : ''} is ${state}.`}
+                {shown.next !== null ? (
+                  'None found so far. The next page continues the search.'
+                ) : from !== undefined ? (
+                  'There are no further jobs.'
+                ) : (
+                  <NoJobs filter={filter} tasks={tasks} />
+                )}
               </Note>
             )}
             {shown.jobs.some((job) => job.id !== null && job.id < 0) && <Note>{negativeIds}</Note>}

@@ -16,6 +16,7 @@ export interface JobPage {
 }
 
 const maxEmptyPages = 20;
+const taskSample = 200;
 
 // A page can be empty before the end, so it continues for a while until it has a job.
 export async function readJobs(
@@ -47,9 +48,12 @@ export async function readJobs(
 
 export const idsOf = (jobs: Job[]): string[] => jobs.flatMap(({ id }) => (id === null ? [] : [String(id)]));
 
-// The IDs of the jobs on the pages so far.
+// What an action needs to know about a job that the user has seen.
+export type SeenJob = Pick<Job, 'id' | 'offset' | 'dead_letter_offset'>;
+
+// The jobs on the pages so far, by their IDs.
 export interface Collection {
-  ids: Set<string>;
+  jobs: Map<string, SeenJob>;
   next: JobPage['next']; // null: it is complete
 }
 
@@ -60,8 +64,15 @@ export async function collect(
   signal: AbortSignal,
 ): Promise<Collection> {
   if (collection?.next === null) return collection;
-  const { jobs, next } = await readJobs(filter, collection?.next, filter.state === 'dead' ? 200 : 1000, signal);
-  const ids = collection?.ids ?? new Set<string>();
-  idsOf(jobs).forEach((id) => ids.add(id));
-  return { ids, next };
+  const page = await readJobs(filter, collection?.next, filter.state === 'dead' ? 200 : 1000, signal);
+  const jobs = collection?.jobs ?? new Map<string, SeenJob>();
+  for (const { id, offset, dead_letter_offset } of page.jobs)
+    if (id !== null && !jobs.has(String(id))) jobs.set(String(id), { id, offset, dead_letter_offset });
+  return { jobs, next: page.next };
+}
+
+// The tasks of the first jobs in a state.
+export async function readTasks(filter: JobFilter, signal: AbortSignal): Promise<string[]> {
+  const { jobs } = await readJobs({ ...filter, task: '' }, undefined, taskSample, signal);
+  return [...new Set(jobs.flatMap((job) => job.event_type || []))].sort();
 }

@@ -3,8 +3,8 @@
 import { type FormEvent, type ReactNode, useEffect, useState } from 'react';
 import { jobPage, queuePage } from '../core/addresses';
 import { send } from '../core/api';
-import { number, secondsSince, span } from '../core/format';
-import { useApi } from '../core/loader';
+import { number, plural, secondsSince, span } from '../core/format';
+import { useApi, useLoader } from '../core/loader';
 import { go, setQuery, useQuery } from '../core/router';
 import { useRights } from '../core/session';
 import { durations } from '../core/units';
@@ -16,6 +16,7 @@ import { Loaded } from '../parts/loaded';
 import { tell } from '../parts/messages';
 import { topicLinks } from '../parts/values';
 import { JobList } from './job_list';
+import { readTasks } from './job_pages';
 import {
   type Backlog,
   type ListedState,
@@ -55,7 +56,7 @@ function FindJob({ queue, topic }: { queue: string; topic: string }): ReactNode 
   const [text, setText] = useState('');
   function find(event: FormEvent) {
     event.preventDefault();
-    if (isJobId(text.trim())) go(jobPage(queue, topic, text.trim()));
+    if (isJobId(text.trim())) go(jobPage(queue, topic, text.trim(), { find: true }));
     else tell(invalidJobId(text));
   }
   return (
@@ -76,6 +77,8 @@ function Jobs({ queue }: { queue: Queue }): ReactNode {
   const backlog = queue.topic_details.find((row) => row.topic === topic)!;
   const filter = { queue: queue.group, topic, state, task: wanted.task };
   const rights = useRights({ group: queue.group, topic });
+  const tasks =
+    useLoader(rights.may('consume') && { ...filter, task: '' }, null, (signal) => readTasks(filter, signal)).data ?? [];
   const schedules = useApi<ScheduleList>(rights.may('describe_topic') && '/schedules', { topic }, 5);
   const topicChoices = queue.topic_details.map((row): [string, string] => [
     row.topic,
@@ -96,7 +99,7 @@ function Jobs({ queue }: { queue: Queue }): ReactNode {
             label="Topic"
             choices={topicChoices}
             value={topic}
-            onChange={(other) => setQuery({ topic: other, state: '' })}
+            onChange={(other) => setQuery({ topic: other, state: '', pages: '' })}
           />
         )}
         {rights.may('consume') && (
@@ -104,9 +107,15 @@ function Jobs({ queue }: { queue: Queue }): ReactNode {
             <FilterField
               label="Task"
               placeholder="any event type"
+              list="tasks"
               value={wanted.task}
-              onChange={(task) => setQuery({ task })}
+              onChange={(task) => setQuery({ task, pages: '' })}
             />
+            <datalist id="tasks">
+              {tasks.map((task) => (
+                <option key={task} value={task} />
+              ))}
+            </datalist>
             <FindJob queue={queue.group} topic={topic} />
           </>
         )}
@@ -126,7 +135,7 @@ function Jobs({ queue }: { queue: Queue }): ReactNode {
       </nav>
       <div className="grid">
         {rights.may('consume') ? (
-          <JobList key={JSON.stringify(filter)} title={states[state][0]} filter={filter} />
+          <JobList key={`${queue.group} ${topic} ${state}`} title={states[state][0]} filter={filter} tasks={tasks} />
         ) : (
           <Card title="Jobs">
             <Loaded load={rights}>
@@ -148,7 +157,7 @@ function PauseDialog({ queue: { group: name, is_paused: isPaused } }: { queue: Q
   const verb = isPaused ? 'Resume' : 'Pause';
   async function submit() {
     await send('POST', `${queuePath(name)}/${verb.toLowerCase()}`);
-    return `${verb}d queue ${name}.`;
+    return `Queue ${name} is ${isPaused ? 'not paused' : 'paused'}.`;
   }
   return (
     <Dialog title={`${verb} ${name}?`} button={`${verb} the queue`} onSubmit={submit}>
@@ -166,10 +175,10 @@ function LimitDialog({ name, limit }: { name: string; limit: number | null }): R
   async function submit() {
     if (text === '') {
       await send('DELETE', `${queuePath(name)}/limit`);
-      return `Removed the limit of queue ${name}.`;
+      return `Queue ${name} has no limit.`;
     }
     await send('PUT', `${queuePath(name)}/limit`, { max_running: Number(text) });
-    return `Limited the running jobs of queue ${name} to ${number(Number(text))}.`;
+    return `Queue ${name} has a limit of ${plural(Number(text), 'running job')}.`;
   }
   return (
     <Dialog title={`Limit the running jobs of ${name}`} button="Save the limit" onSubmit={submit}>
@@ -187,13 +196,35 @@ function LimitDialog({ name, limit }: { name: string; limit: number | null }): R
   );
 }
 
-function Policy({ policy }: { policy: NonNullable<Queue['policy']> }): ReactNode {
+function LimitNotice({ queue: { max_running: limit, topic_details: backlogs } }: { queue: Queue }): ReactNode {
+  const total = (state: 'running' | 'waiting') => backlogs.reduce((sum, { states }) => sum + states[state], 0);
+  if (limit === null || total('running') < limit || total('waiting') === 0) return null;
+  return (
+    <Notice title={`This queue has reached its limit of ${plural(limit, 'running job')}.`}>
+      A waiting job starts only when a running one ends.
+    </Notice>
+  );
+}
+
+function Workers({ queue: { member_list: members, python_workers: workers } }: { queue: Queue }): ReactNode {
+  const python = `${workers ? plural(workers, 'Python worker is', 'Python workers are') : 'No Python worker is'} connected`;
+  return (
+    <Members
+      title="Workers"
+      aside={workers > 0 && members.length > 0 && `and ${plural(workers, 'Python worker')}`}
+      members={members}
+      whenEmpty={`${python}, and no share consumer. Other workers that use SQL or the REST API cannot be counted.`}
+    />
+  );
+}
+
+function Policy({ policy, limit }: { policy: NonNullable<Queue['policy']>; limit: number | null }): ReactNode {
   const { format } = durations;
   return (
     <Card title="Retry policy">
       <Facts
         facts={[
-          ['Max running jobs', policy.max_running === null ? 'no limit' : number(policy.max_running)],
+          ['Max running jobs', limit === null ? 'no limit' : number(limit)],
           ['Max attempts', number(policy.max_attempts)],
           ['Lease', format(policy.lease_ms)],
           [
@@ -223,8 +254,8 @@ export function QueuePage({ name }: { name: string }): ReactNode {
   return (
     <>
       <Head title={name} under={under} crumb={['Queues', '/console/queues']}>
-        {queue?.policy && may('alter_group_configs') && (
-          <Opener dialog={<LimitDialog name={name} limit={queue.policy.max_running} />}>Limit</Opener>
+        {queue && may('alter_group_configs') && (
+          <Opener dialog={<LimitDialog name={name} limit={queue.max_running} />}>Limit</Opener>
         )}
         {queue && may('alter_group_configs') && (
           <Opener kind={queue.is_paused ? 'main' : undefined} dialog={<PauseDialog queue={queue} />}>
@@ -236,14 +267,15 @@ export function QueuePage({ name }: { name: string }): ReactNode {
       <Loaded load={load}>
         {(queue) => (
           <>
-            {queue.is_paused && <Notice title="This queue is paused.">Workers receive no jobs.</Notice>}
+            {queue.is_paused ? (
+              <Notice title="This queue is paused.">Workers receive no jobs.</Notice>
+            ) : (
+              <LimitNotice queue={queue} />
+            )}
             {queue.topic_details.length > 0 && <Jobs queue={queue} />}
             <div className="grid">
-              <Members
-                members={queue.member_list}
-                whenEmpty="No share consumer is connected. Workers that use SQL or the REST API are not members."
-              />
-              {queue.policy && <Policy policy={queue.policy} />}
+              <Workers queue={queue} />
+              {queue.policy && <Policy policy={queue.policy} limit={queue.max_running} />}
             </div>
           </>
         )}

@@ -8,7 +8,7 @@ import { useApi } from '../core/loader';
 import { Empty, Head } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { Table, Truncation } from '../parts/table';
-import { ago, pill, timed, topicLinks, unknown } from '../parts/values';
+import { ago, commaSeparated, pill, timed, topicLinks, unknown } from '../parts/values';
 import { ListTabs } from './queue_parts';
 
 interface Schedule {
@@ -21,6 +21,7 @@ interface Schedule {
   last_id: Integer | null;
   missed_runs: number;
   error: string | null;
+  queues: string[];
 }
 
 export interface ScheduleList {
@@ -47,7 +48,7 @@ const cronOf = (row: Schedule) => (
   </>
 );
 
-// On the page of a `queue`, the last run is a link to its job, and the topic is omitted.
+// The last run is a link to its job in each queue of the topic. On the page of a `queue`, the others and the topic are omitted.
 export function ScheduleTable({
   list: { schedules, total },
   queue,
@@ -55,9 +56,17 @@ export function ScheduleTable({
   list: ScheduleList;
   queue?: string;
 }): ReactNode {
-  function lastRun({ topic, last_run_at: time, last_id: id }: Schedule): ReactNode {
+  function lastRun({ topic, last_run_at: time, last_id: id, queues: all }: Schedule): ReactNode {
     if (!time) return unknown('Never');
-    return queue !== undefined && id !== null ? <a href={jobPage(queue, topic, id)}>{ago(time)}</a> : ago(time);
+    const queues = queue === undefined ? all : [queue];
+    if (id === null || !queues.length) return ago(time);
+    const link = (name: string, text: ReactNode) => <a href={jobPage(name, topic, id)}>{text}</a>;
+    if (queues.length === 1) return link(queues[0], ago(time));
+    return (
+      <>
+        {ago(time)} in {commaSeparated(queues.map((name) => link(name, name)))}
+      </>
+    );
   }
   const nameOf = (row: Schedule) => (
     <>
