@@ -51,7 +51,7 @@ with Session() as worker, Session() as admin, Session() as other:
         equal(worker.run(f"SELECT acknowledge('{receipt}')"), "1", "its worker can settle it")
 
     receipt = running_job(worker, "reset")
-    admin.run("BEGIN; SELECT reset_offset('reset', 'reset', NULL, 'earliest')")
+    admin.run("BEGIN; SELECT reset_offset('reset', 'reset', NULL, 'earliest', force => true)")
     equal(
         worker.run(f"SELECT extend('2 hours', '{receipt}')"),
         "1",

@@ -182,7 +182,7 @@ with Session() as first, Session() as second, Session() as observer:
     # The group's offset is reset while a worker acknowledges a record and acquires the next.
     first.run("SELECT receipt AS job FROM pgcursus.take('moved', 't') \\gset\n")
     first.run("BEGIN; SELECT acknowledge(:'job')")
-    second.send("SELECT max(committed) FROM reset_offset('moved', 't', NULL, 'earliest')")
+    second.send("SELECT max(committed) FROM reset_offset('moved', 't', NULL, 'earliest', force => true)")
     ok(wait_until_blocked(observer, second), "an_offset_reset_waits_for_the_workers")
     ok(first.run("SELECT count(*) FROM pgcursus.take('moved', 't')") == "1", "the_workers_do_not_wait_for_the_reset")
     first.run("COMMIT")

@@ -100,7 +100,7 @@ def long_waits(kind, settings):
     equal(list(queue.take()), ["a", "b"], f"and_can_be_ended_{kind}")
 
     queue.work()
-    worker.run(f"SELECT reset_offset('{queue.name}', '{queue.name}', 0, 'earliest')")
+    worker.run(f"SELECT reset_offset('{queue.name}', '{queue.name}', 0, 'earliest', force => true)")
     equal(list(queue.take(2)), ["a", "b"], f"a_reset_returns_the_first_jobs_{kind}")
 
 
@@ -176,7 +176,7 @@ def redrives(kind, settings):
         equal(worker.run(wait), "t", "a_share_consumer_polls_for_a_blocked_redriven_job")
     worker.run(f"SELECT acknowledge('{receipt}')")
     equal(list(queue.take()), ["a2"], f"and_delivered_{kind}")
-    worker.run(f"SELECT reset_offset('{queue.name}', '{queue.name}', 0, 'latest')")
+    worker.run(f"SELECT reset_offset('{queue.name}', '{queue.name}', 0, 'latest', force => true)")
     equal(worker.run(f"SELECT count(*) FROM queue_deliveries WHERE {queue.position}"), "0", f"or_reset_{kind}")
 
 

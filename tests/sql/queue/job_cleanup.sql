@@ -46,7 +46,7 @@ SELECT pg_temp.take('skip', 'skip'), pg_temp.acknowledge('skip', 's3') \g /dev/n
 SELECT is(pg_temp.status('skip', 'skip', 's1 s3'), 'unknown completed', 'a_skipped_job_can_be_completed_after_a_rewind');
 SELECT redrive('skip', 'skip'), pg_temp.take('skip', 'skip'), pg_temp.acknowledge('skip', 's2') \g /dev/null
 SELECT is(pg_temp.status('skip', 'skip', 's2'), 'completed', 'or_after_a_redrive');
-SELECT reset_offset('skip', 'skip', 0, 'earliest'), reset_offset('skip', 'skip', 0, 'latest') \g /dev/null
+SELECT reset_offset('skip', 'skip', 0, 'earliest', force => true), reset_offset('skip', 'skip', 0, 'latest') \g /dev/null
 SELECT is(pg_temp.status('skip', 'skip', 's2 s3'), 'unknown unknown', 'neither_stays_completed_if_it_is_rewound_and_skipped');
 
 -- A queue that is rewound
