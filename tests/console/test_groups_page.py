@@ -201,6 +201,8 @@ def test_a_group_without_commits_has_no_known_position(browser, shop):
         browser.click("tailer")
         browser.see("up to 12", "no commit in 2 partitions", "not committed", "Last commit\nnever")
         browser.open_dialog("Reset offsets")
+        browser.click("latest offset")
+        browser.see("skips up to 6 records, and reads up to 0 records")
         browser.click("earliest offset")
         browser.see("reads up to 6 records; its current position is unknown")
         assert "unchanged" not in browser.text()

@@ -19,6 +19,7 @@ interface Reset {
   partition: number;
   committed: Integer | null;
   next_offset: Integer;
+  earliest_offset: Integer;
   end_offset: Integer;
   replayed: Integer | null;
   skipped: Integer | null;
@@ -31,9 +32,13 @@ interface Result {
 }
 
 // The broker counts offsets, which include transaction markers, and aborted or removed records.
-function effectOf({ next_offset: next, end_offset: end, replayed, skipped, running }: Reset, noun: string): ReactNode {
+function effectOf(row: Reset, noun: string): ReactNode {
+  const { next_offset: next, earliest_offset: earliest, end_offset: end, replayed, skipped, running } = row;
   const upTo = (count: Integer) => `up to ${plural(count, noun)}`;
-  if (replayed === null) return `reads ${upTo(distance(next, end))}; its current position is unknown`;
+  if (replayed === null) {
+    const skips = next > earliest ? `skips ${upTo(distance(earliest, next))}, and ` : '';
+    return `${skips}reads ${upTo(distance(next, end))}; its current position is unknown`;
+  }
   if (!replayed && !skipped) return muted('unchanged');
   return commaSeparated(
     present<ReactNode>([

@@ -162,7 +162,7 @@ def test_an_offset_reset_matches_its_preview(api, client, make_topic, new_name):
     status, response = api.post(path + "/offsets", back)
     assert (status, response["partitions"][0]["next_offset"]) == (200, 5)
     assert api.get(path)["partition_details"][0]["lag"] == 5
-    for shown in "none", {}, [1], [{"kind": "a\0"}], [{"kind": "skipped", "count": "5"}]:
+    for shown in "none", {}, [1], [{"kind": 1}], [{"kind": "skipped", "count": "5"}]:
         assert api.post(path + "/offsets", back | {"shown": shown})[1]["error"] == "invalid_parameter"
     assert api.post(path + "/offsets", back | {"preview": False, "shown": []})[1]["error"] == "effects_changed"
     assert api.post(path + "/offsets", back | {"preview": False, "shown": response["effects"]})[0] == 200

@@ -182,6 +182,8 @@ $$;
 --
 -- Returns:   kind  replayed, skipped or running; name  of the topic; count  of the offsets or running jobs.
 -- Tables:    group_definitions (read).
+--
+-- Where the group's position is unknown, all records before the new offset count as skipped.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_effects(_group text, _topic text, _resets pgcursus.offset_reset[])
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE
@@ -191,7 +193,8 @@ DECLARE
 BEGIN
   RETURN QUERY
   SELECT e.kind, _topic, e.count, format(e.message, counted(e.count, e.noun), _topic), e.kind = 'running'
-    FROM (SELECT sum(r.replayed)::bigint, sum(r.skipped)::bigint, sum(r.running)::bigint FROM unnest(_resets) r) s (replayed, skipped, running)
+    FROM (SELECT sum(r.replayed)::bigint, sum(coalesce(r.skipped, r.next_offset - r.earliest_offset))::bigint, sum(r.running)::bigint
+            FROM unnest(_resets) r) s (replayed, skipped, running)
    CROSS JOIN LATERAL (VALUES ('replayed', s.replayed, _noun, 'The reset replays up to %s of topic "%s".'),
                               ('skipped', s.skipped, _noun, 'The reset skips up to %s of topic "%s".'),
                               ('running', s.running, 'running job', 'The reset interrupts %s of topic "%s".')) AS e (kind, count, noun, message)
