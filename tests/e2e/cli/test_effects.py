@@ -76,7 +76,8 @@ def test_a_dry_run_fails_for_an_unknown_topic(broker):
 
 
 def test_deleting_a_queue_with_jobs_needs_force(broker, queue):
-    assert "loses 4 jobs" in succeed(broker, "group", "delete", queue, "--dry-run")
+    preview = succeed(broker, "group", "delete", queue, "--dry-run")
+    assert "loses 4 jobs" in preview and "also runs the delayed jobs" in preview
     refusal = fail(broker, "group", "delete", queue)
     assert "loses 4 jobs" in refusal and "--force" in refusal
     assert queue in succeed(broker, "queue", "list")

@@ -48,6 +48,7 @@ LISTS_OF_EVERYTHING = {
 SCANS = [
     # No index leads from a topic to its groups, because every join and rebalance would have to maintain it.
     "DeleteTopics?|DELETE|TRUNCATE|CreatePartitions|CREATE|(GET|PATCH|DELETE) /api/v1/topics/{topic}|.*/truncate|.*/topics/{topic}/effects/.*",
+    "GET /api/v1/schedules.*",
     # A filter is applied to all entries, and a broker reloads them after a change.
     "(Describe|Create|Delete)Acls|.* /api/v1/acls",
     # The names of all groups are searched and counted.

@@ -135,8 +135,8 @@ $$;
 -- Returns:   kind  workers, jobs, schedule or restart for a queue, and otherwise offsets, connector or restart;
 --            name  of the group, schedule or connector; count  of the workers, jobs or partitions.
 -- Errors:    PC001 group_not_found {group}, group_in_use {group, reason}; as check_no_running_sink().
--- Tables:    group_definitions, topic_definitions, schedule_definitions (read), and as live_members(), count_python_workers(),
---            job_effects() and offset_effects().
+-- Tables:    group_definitions, topic_definitions, schedule_definitions, queue_positions, delayed_records (read), and as
+--            live_members(), count_python_workers(), job_effects() and offset_effects().
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_deletion_effects(_group text)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -172,7 +172,11 @@ BEGIN
   RETURN QUERY
   SELECT 'restart', _group, NULL::bigint,
          'Workers that use Python, SQL or the REST API then fail. To start the queue again with the jobs published after its deletion, '
-         'run "python -m pgcursus setup", or call configure_queue() with its topic. A Kafka share consumer starts a new queue.', false
+         'run "python -m pgcursus setup", or call configure_queue() with its topic. A Kafka share consumer starts a new queue.'
+         || coalesce((SELECT ' A new queue also runs the delayed jobs that become due after the deletion, even cancelled ones.'
+                        FROM topic_definitions t
+                       WHERE t.name = ANY (_queue.topics) AND EXISTS (SELECT FROM delayed_records d WHERE d.log_id = t.log_id AND d.partition >= 0)
+                       LIMIT 1), ''), false
    WHERE EXISTS (SELECT FROM topic_definitions t, generate_series(0, t.partition_count - 1) n, queue_position(_queue.group_id, t.log_id, n)
                   WHERE t.name = ANY (_queue.topics));
 END

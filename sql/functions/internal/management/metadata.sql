@@ -180,11 +180,15 @@ AS $$
       FROM schedule_definitions s
       JOIN topic_definitions t USING (topic_id)
      WHERE t.name = ANY (_topics)
+  ), queues_by_topic AS (  -- no index leads from a topic to its queues, so they are read once, and only if there is a schedule
+    SELECT jsonb_object_agg(q.topic, q.names) AS names
+      FROM (SELECT t.topic, array_agg(g.name ORDER BY g.name) AS names
+              FROM group_definitions g, unnest(g.topics) AS t (topic)
+             WHERE g.registered AND g.selector = 'queue' AND t.topic = ANY (_topics)
+             GROUP BY t.topic) q
   )
   SELECT (SELECT coalesce(json_agg(p ORDER BY p.name), '[]')
-            FROM (SELECT f.*, ARRAY(SELECT g.name FROM group_definitions g
-                                     WHERE g.registered AND g.selector = 'queue' AND g.topics @> ARRAY[f.topic]
-                                     ORDER BY g.name) AS queues
+            FROM (SELECT f.*, coalesce((SELECT q.names FROM queues_by_topic q) -> f.topic, '[]') AS queues
                     FROM (SELECT a.* FROM found a ORDER BY a.name LIMIT _max_count OFFSET _skip) f) p),
          (SELECT count(*) FROM found)
 $$;
