@@ -1,6 +1,7 @@
 /* Routes that tell what a deletion would destroy. Each needs the right for the deletion itself. */
 #include <json-c/json.h>
 
+#include "base/json_scan.h"
 #include "base/text.h"
 #include "http/management/routes.h"
 
@@ -46,9 +47,10 @@ static struct json_object *copy_effect(struct json_object *effect) {
 }
 
 const char *api_convert_shown(struct arena *arena, struct slice *text) {
-  struct json_object *given = json_tokener_parse(arena_copy_text(arena, *text));
-  struct json_object *shown = json_object_new_array();
-  bool is_valid = json_object_is_type(given, json_type_array);
+  constexpr unsigned max_depth = 4;
+  struct json_object *given = nullptr, *shown = json_object_new_array();
+  bool is_valid = json_scan_parse(*text, max_depth, &given, nullptr) &&
+                  json_object_is_type(given, json_type_array);
   for (size_t i = 0; is_valid && i < json_object_array_length(given); i++) {
     struct json_object *effect = copy_effect(json_object_array_get_idx(given, i));
     is_valid = effect != nullptr;
