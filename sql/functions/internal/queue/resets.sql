@@ -11,7 +11,8 @@
 --
 -- Invariants
 --   * A reset holds the group's lock exclusively, so no worker is acquiring or acknowledging.
---   * Only a reset with force removes a member or revokes a lease.
+--   * Only a reset with force removes a member or revokes a worker's lease. As in Kafka, alter_queue_offsets() revokes the leases
+--     of share consumers that have left.
 
 -- reset_offset_as: implements reset_offset() for the role that _ticket proves; see authorize_administrator().
 CREATE OR REPLACE FUNCTION pgcursus_internal.reset_offset_as(
@@ -184,7 +185,7 @@ BEGIN
 END
 $$;
 
--- alter_queue_offsets: sets or deletes the start offsets of a queue without members or running jobs.
+-- alter_queue_offsets: sets or deletes the start offsets of a queue without members, whose workers are running no job.
 --
 -- Arguments: _topics, _partitions, _offsets  parallel arrays; a NULL partition removes the topic from the queue;
 --            _may_create  whether to create the queue if there is no group of this name.
@@ -240,7 +241,9 @@ BEGIN
     IF error_code IS NOT NULL THEN
       RETURN NEXT;
     ELSIF _request.partition IS NOT NULL THEN
-      PERFORM reject_used_group(_group, 'running jobs') WHERE NOT isempty(running_offsets(_g.group_id, _request.log_id, _request.partition));
+      PERFORM reject_used_group(_group, 'running jobs')
+         FROM current_deliveries(_g.group_id, _request.log_id, _request.partition) d
+        WHERE is_worker_holder(d.holder) AND lease_end(d) > clock_timestamp();
       PERFORM move_queue(_g.group_id, _request.log_id, _request.partition, _request.next_offset,
                          _keeps_copies => _request.next_offset <= _request.earliest_offset);
       PERFORM ensure_queue(_group, ARRAY[_request.topic]);
@@ -301,7 +304,7 @@ $$;
 -- Arguments: _reset  with the offsets of the log and the new one; _keeps_copies  as in move_queue().
 -- Returns:   replayed  the jobs that run again or early; skipped  the unsettled ones that do not run; running  those of either
 --            kind that are leased.
--- Tables:    job_outcomes (read), and as unsettled_offsets() and running_offsets().
+-- Tables:    job_outcomes (read), and as unsettled_offsets() and lease_end().
 --
 -- Cancelled jobs do not run either way.
 CREATE OR REPLACE FUNCTION pgcursus_internal.count_reset_jobs(
@@ -320,7 +323,10 @@ DECLARE
     SELECT coalesce(range_agg(d.offsets), '{}')
       FROM current_deliveries(_group_id, _log_id, _reset.partition) d
      WHERE d.leased_until IS NULL AND d.available_at > clock_timestamp());
-  _running   CONSTANT int8multirange := running_offsets(_group_id, _log_id, _reset.partition);
+  _running   CONSTANT int8multirange := (
+    SELECT coalesce(range_agg(d.offsets), '{}')
+      FROM current_deliveries(_group_id, _log_id, _reset.partition) d
+     WHERE lease_end(d) > clock_timestamp());
 BEGIN
   running := count_offsets(_running);
   replayed := count_offsets(int8multirange(int8range(_reset.next_offset, _reset.end_offset)) - _pending - _cancelled)
@@ -330,19 +336,5 @@ BEGIN
                   FROM job_copies r
                  WHERE r.log_id = _log_id AND r.partition = _reset.partition AND r.group_id = _group_id
                    AND r.record_offset < _reset.earliest_offset AND NOT _keeps_copies);
-END
-$$;
-
--- running_offsets (private): returns the offsets of a queue's running jobs in a partition.
---
--- Tables:    as current_deliveries() and lease_end().
-CREATE OR REPLACE FUNCTION pgcursus_internal.running_offsets(_group_id bigint, _log_id bigint, _partition int)
-RETURNS int8multirange
-LANGUAGE plpgsql STABLE
-AS $$
-BEGIN
-  RETURN (SELECT coalesce(range_agg(d.offsets), '{}')
-            FROM current_deliveries(_group_id, _log_id, _partition) d
-           WHERE lease_end(d) > clock_timestamp());
 END
 $$;

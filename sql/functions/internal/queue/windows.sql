@@ -256,6 +256,12 @@ BEGIN
 END
 $$;
 
+-- is_worker_holder: whether a lease's holder is from new_holder() or broker/queue/queue_worker.c, and not the ID of a member.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_worker_holder(_holder text)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN _holder COLLATE "C" ~ '^[0-9a-f]{32}$';
+
 -- format_receipt: returns the receipt for one record of a delivery; receipt_batches() parses it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.format_receipt(
   _group_id bigint, _log_id bigint, _partition int, _offset bigint, _holder text)
