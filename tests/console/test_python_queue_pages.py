@@ -47,7 +47,9 @@ def project(site: Broker, tmp_path: pathlib.Path) -> Iterator[Project]:
         project.append("go", "")
 
 
-def test_a_reset_counts_the_running_jobs_and_needs_a_confirmation(browser: Browser, site: Broker, project: Project) -> None:
+def test_a_reset_counts_the_running_jobs_and_needs_a_confirmation(
+    browser: Browser, site: Broker, project: Project
+) -> None:
     job = project.publish("tasks.send", queue="mails", to="long", waits=True)
     project.notes(2)
     browser.open(site, "groups/mails")
@@ -69,7 +71,9 @@ def test_a_reset_counts_the_running_jobs_and_needs_a_confirmation(browser: Brows
     assert sorted(project.notes(4)) == ["done", "done", "long", "long"]
 
 
-def test_a_deleted_queue_starts_again_as_the_dialog_says_and_repeats_no_job(browser: Browser, site: Broker, project: Project) -> None:
+def test_a_deleted_queue_starts_again_as_the_dialog_says_and_repeats_no_job(
+    browser: Browser, site: Broker, project: Project
+) -> None:
     browser.open(site, "groups/mails")
     browser.open_dialog("Delete")
     browser.see("Workers that use Python, SQL or the REST API then fail", 'run "python -m pgcursus setup"')

@@ -370,6 +370,7 @@ def test_a_deletion_removes_no_more_than_it_has_shown_unless_the_user_includes_t
     count = f"SELECT count(*) FROM pgcursus.{'records' if kind == 'topic' else 'kv'} WHERE {kind} = '{name}'"
     sql(broker.dsn, f"SELECT pgcursus.create_{kind}('{name}'); SELECT pgcursus.{add}")
     browser.open(broker, f"{kind}s/{name}")
+    wait_until(lambda: "Delete" in browser.texts(".head button"), what="the button")  # and not "Deleted keys"
     browser.open_dialog("Delete")
     browser.see(f'"{name}" loses')
     browser.disturb("hold", "/effects/")

@@ -125,6 +125,7 @@ class Difference:
 
 def compare(queue: Queue, stored: StoredQueue) -> list[Difference]:
     differences = []
+    change: str | None
     if not stored.has_topic:
         differences.append(Difference("the topic does not exist", "created the topic"))
     elif stored.was_deleted:

@@ -157,7 +157,9 @@ def test_the_copies_of_removed_jobs_are_erased(db):
 
 def test_cancelled_and_discarded_jobs_leave_no_copies(db):
     ids, order_keys = abandon_queues(db, "jobs")
-    db.run("SELECT configure_queue('jobs-paused', paused => false), reset_offset('jobs-paused', 'jobs', 0, 'latest', true)")
+    db.run(
+        "SELECT configure_queue('jobs-paused', paused => false), reset_offset('jobs-paused', 'jobs', 0, 'latest', true)"
+    )
     db.run("SELECT redrive('jobs-windowed', 'jobs'), discard('jobs-ordered', 'jobs', %s::bigint[])", ids)
     assert ("record-of-jobs", "job_copies") in db.find(["record-of-jobs"])
     [delayed] = publish(db, "jobs", deliver_at="now() + '300 days'")
