@@ -168,13 +168,13 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.change_connector, pgcursus_internal.list_connectors, pgcursus_internal.claim_connector,
   pgcursus_internal.run_connector_step, pgcursus_internal.terminate_overdue_connectors, pgcursus_internal.fail_overdue_connector,
-  pgcursus_internal.lock_class
+  pgcursus_internal.connector_effects, pgcursus_internal.lock_class
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus.grant_connector_source, pgcursus.revoke_connector_source, pgcursus.grant_connector_sink, pgcursus.revoke_connector_sink,
   pgcursus_internal.set_connector_gateway, pgcursus_internal.begin_connector_grant, pgcursus_internal.connector_gateways,
   pgcursus_internal.check_connector_step, pgcursus_internal.take_table_rows, pgcursus_internal.table_rows_statement,
-  pgcursus_internal.source_batch_bytes
+  pgcursus_internal.source_batch_bytes, pgcursus_internal.table_inspection_statement, pgcursus_internal.source_order
 '),
 
 -- Tiered storage.

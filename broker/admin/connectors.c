@@ -4,17 +4,55 @@
 #include "server/access.h"
 #include "server/rows.h"
 
-static const char *const action_names[CONNECTOR_ACTIONS] = {
-    [CONNECTOR_CREATE] = "create", [CONNECTOR_ALTER] = "alter",   [CONNECTOR_DELETE] = "delete",
-    [CONNECTOR_PAUSE] = "pause",   [CONNECTOR_RESUME] = "resume", [CONNECTOR_RESTART] = "restart",
-    [CONNECTOR_AMEND] = "amend",
+/* Each action has a statement, so that the audit log names a refused one. */
+static CONTROL_STATEMENT(
+    create_connector,
+    .base.sql =
+        "SELECT pgcursus_internal.change_connector('create', $1, jsonb_object($2, $3), $4::jsonb)",
+    .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT},
+    .isolation = CONTROL_READ_COMMITTED, .audit = {"create_connector", "connector", 1});
+static CONTROL_STATEMENT(
+    alter_connector,
+    .base.sql =
+        "SELECT pgcursus_internal.change_connector('alter', $1, jsonb_object($2, $3), $4::jsonb)",
+    .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT},
+    .isolation = CONTROL_READ_COMMITTED, .audit = {"alter_connector", "connector", 1});
+static CONTROL_STATEMENT(
+    amend_connector,
+    .base.sql =
+        "SELECT pgcursus_internal.change_connector('amend', $1, jsonb_object($2, $3), $4::jsonb)",
+    .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT},
+    .isolation = CONTROL_READ_COMMITTED, .audit = {"alter_connector", "connector", 1});
+static CONTROL_STATEMENT(
+    delete_connector, .base.sql = "SELECT pgcursus_internal.change_connector('delete', $1, NULL)",
+    .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .audit = {"delete_connector", "connector", 1});
+static CONTROL_STATEMENT(pause_connector,
+                         .base.sql = "SELECT pgcursus_internal.change_connector('pause', $1, NULL)",
+                         .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .audit = {"pause_connector", "connector", 1});
+static CONTROL_STATEMENT(
+    resume_connector, .base.sql = "SELECT pgcursus_internal.change_connector('resume', $1, NULL)",
+    .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .audit = {"resume_connector", "connector", 1});
+static CONTROL_STATEMENT(
+    restart_connector, .base.sql = "SELECT pgcursus_internal.change_connector('restart', $1, NULL)",
+    .base.types = {DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+    .audit = {"restart_connector", "connector", 1});
+
+static const struct control_statement *const statements[CONNECTOR_ACTIONS] = {
+    [CONNECTOR_CREATE] = &create_connector,   [CONNECTOR_ALTER] = &alter_connector,
+    [CONNECTOR_AMEND] = &amend_connector,     [CONNECTOR_DELETE] = &delete_connector,
+    [CONNECTOR_PAUSE] = &pause_connector,     [CONNECTOR_RESUME] = &resume_connector,
+    [CONNECTOR_RESTART] = &restart_connector,
 };
 
+/* It undoes its writes, but cannot run in a read-only transaction. */
 static CONTROL_STATEMENT(
-    change_connector,
-    .base.sql = "SELECT pgcursus_internal.change_connector($1, $2, jsonb_object($3, $4))",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY},
-    .isolation = CONTROL_READ_COMMITTED, .audit = {"change_connector", "connector", 2});
+    connector_effects,
+    .base.sql = "SELECT * FROM pgcursus_internal.connector_effects($4, $1, jsonb_object($2, $3))",
+    .base.types = {DB_TEXT, DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_TEXT},
+    .isolation = CONTROL_READ_COMMITTED, .is_read_only = true);
 static CONTROL_STATEMENT(
     list_connectors,
     .base.sql =
@@ -37,8 +75,8 @@ enum column {
 };
 
 /* With a null for each config to remove. */
-static struct db_value amended_values(struct request *request,
-                                      const struct connector_config *config) {
+static struct db_value config_values(struct request *request,
+                                     const struct connector_config *config) {
   struct db_array array = {0};
   db_array_begin(&array, DB_TEXT);
   for (size_t i = 0; i < config->values.count; i++) {
@@ -53,15 +91,20 @@ static struct db_value amended_values(struct request *request,
 
 void connectors_change(struct request *request, enum connector_action action, struct slice name,
                        const struct connector_config *config, request_callback on_done) {
-  bool has_config = connector_action_has_config(action);
-  request_query(
-      request, &change_connector,
-      DB_VALUES(db_text(slice_text(action_names[action])), db_text(name),
-                rows_text_array(request, has_config ? &config->names : NULL, NULL),
-                action == CONNECTOR_AMEND
-                    ? amended_values(request, config)
-                    : rows_text_array(request, has_config ? &config->values : NULL, NULL)),
-      on_done);
+  request_query(request, statements[action],
+                connector_action_has_config(action)
+                    ? DB_VALUES(db_text(name), rows_text_array(request, &config->names, NULL),
+                                config_values(request, config), db_text(config->shown))
+                    : DB_VALUES(db_text(name)),
+                on_done);
+}
+
+void connectors_preview(struct request *request, struct slice action, struct slice name,
+                        const struct connector_config *config, request_callback on_done) {
+  request_query(request, &connector_effects,
+                DB_VALUES(db_text(name), rows_text_array(request, &config->names, NULL),
+                          config_values(request, config), db_text(action)),
+                on_done);
 }
 
 void connectors_list(struct request *request, struct slice name, request_callback on_done) {

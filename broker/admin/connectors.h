@@ -9,9 +9,9 @@
 /* More configs than any connector class has. */
 #define CONNECTOR_MAX_CONFIGS 32
 
-/* Parallel lists. */
 struct connector_config {
-  struct name_list names, values;
+  struct name_list names, values; /* parallel */
+  struct slice shown; /* in a change: the confirmed effects as JSON; a null slice sets no bound */
 };
 
 /* A row of the view pgcursus.connectors. */
@@ -45,9 +45,14 @@ static inline bool connector_action_has_config(enum connector_action action) {
 }
 
 /* `config` is required for those actions, and otherwise ignored. All strings must be UTF-8 without
- * NUL. Rejections: connector_not_found, connector_exists, connector_rejected. */
+ * NUL. Rejections: connector_not_found, connector_exists, connector_rejected, effects_changed. */
 void connectors_change(struct request *request, enum connector_action action, struct slice name,
                        const struct connector_config *config, request_callback on_done);
+
+/* Reads what a change would destroy, as rows of the SQL type effect. `action` is create, alter or
+ * amend. */
+void connectors_preview(struct request *request, struct slice action, struct slice name,
+                        const struct connector_config *config, request_callback on_done);
 
 /* Reads one connector, or all if `name` is a null slice. Rejection: connector_not_found. */
 void connectors_list(struct request *request, struct slice name, request_callback on_done);

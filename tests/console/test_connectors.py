@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+import cli_command
 from connectors import SINK, SOURCE, STORE, Application
 from credentials import set_user
 from harness import sql, wait_until
@@ -104,10 +105,119 @@ def test_changing_the_type_keeps_the_typed_configs(browser, application):
     browser.see("grant_connector_sink")
     browser.fill("Type", "source")
     browser.fill("Name", " mails \n")
+    browser.click("I understand")
+    browser.click("Create")
     browser.see("source connector", "Records moved\n1")
     assert stored(application, "name") == ["mails"]
     assert config_of(application) == {"connector.class": SOURCE} | config
     assert application.payloads("orders") == ["hello"]
+
+
+@pytest.fixture
+def customers(application):
+    """The config of a source whose table has 50 rows, and a column that it does not publish."""
+    application.run("""CREATE TABLE customers (id serial PRIMARY KEY, name text, email text);
+           INSERT INTO customers (name, email) SELECT 'name ' || n, n || '@example.com' FROM generate_series(1, 50) n;
+           SELECT pgcursus.grant_connector_source('customers')""")
+    table = f"{application.name}.customers"
+    return {"connector.class": SOURCE, "table": table, "topic": "orders", "key.column": "id", "payload.column": "name"}
+
+
+def count_customers(application):
+    return int(application.run("SELECT count(*) FROM customers")[0][0])
+
+
+def submit_source(browser, application, config):
+    browser.open(application.broker, "connectors")
+    browser.open_dialog("Create a connector")
+    browser.fill("Name", "in")
+    browser.paste("Configs", lines(config))
+    browser.click("Create")
+
+
+def test_a_source_deletes_no_more_rows_than_the_user_has_confirmed(browser, application, customers):
+    submit_source(browser, application, customers)
+    browser.see("deletes the 50 rows", "not published, so their values are lost: email.")
+    browser.check_page("connector-effects")
+    assert browser.texts("dialog button:disabled") == ["Create"]
+    assert stored(application, "name") == []
+
+    application.run("INSERT INTO customers (name) VALUES ('late')")
+    browser.click("I understand")
+    browser.click("Create")
+    browser.see("Nothing was saved, because the table has changed", "deletes the 51 rows")
+    assert browser.texts("dialog button:disabled") == ["Create"]
+    assert (stored(application, "name"), count_customers(application)) == ([], 51)
+
+    application.run("INSERT INTO customers (name) VALUES ('later')")
+    browser.click("I understand")
+    browser.click("Continue even if")
+    browser.click("Create")
+    browser.see("Records moved\n52")
+    assert count_customers(application) == 0
+
+
+def test_a_confirmation_does_not_outlast_its_configs(browser, application, customers):
+    application.run("SELECT pgcursus.grant_connector_source('mails')")
+    submit_source(
+        browser, application, {"connector.class": SOURCE, "table": f"{application.name}.mails", "topic": "orders"}
+    )
+    browser.see("is empty now")
+    browser.click("I understand")
+    browser.paste("Configs", lines(customers))
+    browser.click("Create")
+    browser.see("deletes the 50 rows")
+    assert (stored(application, "name"), count_customers(application)) == ([], 50)
+
+
+def test_an_edit_that_empties_another_table_needs_a_confirmation(browser, application, customers):
+    application.run("SELECT pgcursus.grant_connector_source('mails')")
+    config = {"connector.class": SOURCE, "table": f"{application.name}.mails", "topic": "orders"}
+    sql(application.dsn, f"SELECT pgcursus.create_connector('in', '{json.dumps(config)}')")
+    browser.open(application.broker, "connectors/in")
+    browser.open_dialog("Edit")
+    browser.paste("Configs", lines(customers))
+    browser.click("Save")
+    browser.see("deletes the 50 rows")
+    assert config_of(application) == config
+    browser.click("I understand")
+    browser.click("Save")
+    browser.see("Records moved\n50")
+    assert count_customers(application) == 0
+
+
+def test_the_command_line_deletes_no_more_rows_than_it_is_allowed(application, customers):
+    def create(*options):
+        words = [f"{name}={value}" for name, value in customers.items()]
+        code, output, errors = cli_command.run(application.broker, "connector", "create", "in", *words, *options)
+        assert "deletes the 50 rows" in output + errors and "lost: email." in output + errors
+        return code
+
+    assert [create(), create("--dry-run"), create("--max-rows", "49")] == [1, 0, 1]
+    assert (stored(application, "name"), count_customers(application)) == ([], 50)
+    assert create("--max-rows", "50") == 0
+    wait_until(lambda: count_customers(application) == 0, what="an empty table")
+
+
+def test_a_failed_source_names_its_row(browser, application, customers):
+    application.run("UPDATE customers SET name = repeat('x', 128000) WHERE id = 17")
+    sql(application.dsn, """SELECT pgcursus.alter_topic('orders', settings => '{"max.message.bytes": "100000"}')""")
+    config = customers | {"retry.backoff.ms": "0"}
+    sql(application.dsn, f"SELECT pgcursus.create_connector('in', '{json.dumps(config)}')")
+    browser.open(application.broker, "connectors/in")
+    browser.see("The connector has stopped", "row (id)=(17): record size")
+    assert application.run("SELECT min(id) FROM customers") == [["17"]]
+
+
+def test_a_refused_creation_is_audited_as_a_creation(browser, totals):
+    browser.open(totals.broker, "connectors")
+    browser.open_dialog("Create a connector")
+    browser.fill("Name", "totals")
+    browser.paste("Configs", lines(sink_config(totals) | {"colour": "red"}))
+    browser.click("Create")
+    browser.see('"colour"')
+    refused = "SELECT operation, object_name FROM pgcursus.audit_log WHERE outcome = 'rejected'"
+    assert wait_until(lambda: sql(totals.dsn, refused), what="the event") == [["create_connector", "totals"]]
 
 
 def test_two_editors_keep_each_others_configs(browser, totals):

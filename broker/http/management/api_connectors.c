@@ -78,15 +78,48 @@ static bool read_config(struct json_object *object, bool allows_null,
   return true;
 }
 
+/* Reads the parameter `config` into the lists. If it is invalid, responds and returns false. */
+static bool accept_config(struct api_call *call, bool allows_null,
+                          struct connector_config *config) {
+  if (read_config(json_object_object_get(call->body, "config"), allows_null, config)) return true;
+  api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
+             "config must be an object with at most %d strings.", CONNECTOR_MAX_CONFIGS);
+  return false;
+}
+
+static void on_previewed(struct request *request, const struct control_result *result) {
+  struct api_call *call = api_call_of(request);
+  struct buffer *body = &call->reply.body;
+  if (api_query_failed(call, result)) return;
+  buffer_append_text(body, "{\"effects\":[");
+  for (int row = 0; row < PQntuples(result->rows); row++) {
+    if (row > 0) buffer_append_u8(body, ',');
+    json_append_row(body, result->rows, row);
+  }
+  buffer_append_text(body, "]}");
+  api_respond(call);
+}
+
+static void preview_change(struct api_call *call) {
+  struct slice names[CONNECTOR_MAX_CONFIGS], values[CONNECTOR_MAX_CONFIGS];
+  struct connector_config config = {.names.items = names, .values.items = values};
+  struct slice action = api_text(call, "action");
+  bool amends = slice_equals(action, slice_text("amend"));
+  if (!amends && !slice_equals(action, slice_text("create")) &&
+      !slice_equals(action, slice_text("alter"))) {
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
+               "action must be create, alter or amend.");
+  } else if (accept_config(call, amends, &config)) {
+    connectors_preview(&call->request, action, api_text(call, "connector"), &config, on_previewed);
+  }
+}
+
 static void change(struct api_call *call, enum connector_action action) {
   struct slice names[CONNECTOR_MAX_CONFIGS], values[CONNECTOR_MAX_CONFIGS];
   struct connector_config config = {.names.items = names, .values.items = values};
-  if (connector_action_has_config(action) &&
-      !read_config(json_object_object_get(call->body, "config"), action == CONNECTOR_AMEND,
-                   &config)) {
-    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
-               "config must be an object with at most %d strings.", CONNECTOR_MAX_CONFIGS);
-    return;
+  if (connector_action_has_config(action)) {
+    if (!accept_config(call, action == CONNECTOR_AMEND, &config)) return;
+    config.shown = api_text(call, "shown");
   }
   connectors_change(&call->request, action, api_text(call, "connector"), &config,
                     api_respond_empty);
@@ -123,6 +156,8 @@ static void restart_connector(struct api_call *call) {
 #define CONNECTOR REQUIRED("connector", "Connector name")
 #define CONFIG \
   REQUIRED("config", "An object with all [configs](../guides/experimental.md#connector-configs)")
+#define SHOWN_EFFECTS \
+  OPTIONAL("shown", "`effects` from the preview. The change fails if it would do more")
 
 const struct api_route connector_routes[] = {
     {"GET",
@@ -136,19 +171,28 @@ const struct api_route connector_routes[] = {
      "/connectors",
      {OPERATION_ALTER_CONNECTORS},
      "Creates a connector.",
-     {CONNECTOR, CONFIG},
+     {CONNECTOR, CONFIG, SHOWN_EFFECTS},
      .handle = create_connector},
+    {"POST",
+     "/connector-effects",
+     {OPERATION_ALTER_CONNECTORS},
+     "Tells which rows and columns a new or changed source would delete.",
+     {CONNECTOR, REQUIRED("action", "`create` for POST, `alter` for PUT, or `amend` for PATCH"),
+      REQUIRED("config", "As in that request")},
+     .handle = preview_change,
+     .response = EFFECTS},
     {"PUT",
      "/connectors/{connector}",
      {OPERATION_ALTER_CONNECTORS},
      "Replaces the configs of a connector, and restarts it if it has failed.",
-     {CONNECTOR, CONFIG},
+     {CONNECTOR, CONFIG, SHOWN_EFFECTS},
      .handle = alter_connector},
     {"PATCH",
      "/connectors/{connector}",
      {OPERATION_ALTER_CONNECTORS},
      "Changes some configs of a connector, and restarts it if it has failed.",
-     {CONNECTOR, REQUIRED("config", "An object with the configs to change; `null` removes one")},
+     {CONNECTOR, REQUIRED("config", "An object with the configs to change; `null` removes one"),
+      SHOWN_EFFECTS},
      .handle = amend_connector},
     {"DELETE",
      "/connectors/{connector}",

@@ -41,8 +41,9 @@ static void change_config(struct srwv_call *call, enum connector_action action) 
               CONNECTOR_MAX_CONFIGS, request->config.count);
     return;
   }
-  struct connector_config config = {name_list_create(&call->request.arena, request->config.count),
-                                    name_list_create(&call->request.arena, request->config.count)};
+  struct connector_config config = {
+      .names = name_list_create(&call->request.arena, request->config.count),
+      .values = name_list_create(&call->request.arena, request->config.count)};
   for (int32_t i = 0; i < request->config.count; i++) {
     const struct srwv_create_connector_request_config *pair = &request->config.items[i];
     if (!is_text(pair->key) || !is_text(pair->value)) {

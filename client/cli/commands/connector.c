@@ -4,6 +4,7 @@
 
 #include "api_client.h"
 #include "base/memory.h"
+#include "effects.h"
 
 /* ---- connector list, connector describe ------------------------------------------------------ */
 
@@ -85,28 +86,108 @@ int cmd_connector_describe(struct cli *cli, int argc, char **argv) {
 
 /* ---- connector create, connector alter ------------------------------------------------------- */
 
-/* `words` are the name and the CONFIG=VALUE arguments, which change `config`. An empty value
- * removes a config. */
-static int save(struct cli *cli, const char *route, struct json_object *config, int count,
+/* How many rows a source may find in its table. */
+struct consent {
+  bool is_dry, is_forced;
+  int64_t max_rows;
+};
+
+#define CONSENT_OPTIONS(consent)                                                        \
+  {'n',                                                                                 \
+   "dry-run",                                                                           \
+   NULL,                                                                                \
+   OPTION_FLAG,                                                                         \
+   &(consent).is_dry,                                                                   \
+   0,                                                                                   \
+   0,                                                                                   \
+   "Show the rows and columns that a source would delete, without changing anything."}, \
+      {0,                                                                               \
+       "max-rows",                                                                      \
+       "N",                                                                             \
+       OPTION_INTEGER,                                                                  \
+       &(consent).max_rows,                                                             \
+       0,                                                                               \
+       INT64_MAX,                                                                       \
+       "Let a source empty a table that has up to N rows. Default: 0."},                \
+  {                                                                                     \
+    0, "force", NULL, OPTION_FLAG, &(consent).is_forced, 0, 0,                          \
+        "Let a source empty a table, however many rows it has."                         \
+  }
+
+/* Prints the effects, and raises their count of rows to the one that the user accepts. Returns the
+ * exit status. */
+static int accept_effects(struct cli *cli, const struct consent *consent,
+                          struct json_object *response) {
+  effects_report(cli, response);
+  struct json_object *effects = api_member(response, "effects");
+  for (size_t i = 0; i < api_length(effects) && !consent->is_forced; i++) {
+    struct json_object *effect = json_object_array_get_idx(effects, i);
+    if (strcmp(api_string(effect, "kind"), "rows") != 0) continue;
+    long long rows = api_integer(effect, "count");
+    if (rows > consent->max_rows) {
+      (void)cli_error(
+          "nothing was changed: add --max-rows %lld or --force to let the connector empty the "
+          "table",
+          rows);
+      return EXIT_REJECTED;
+    }
+    json_object_object_add(effect, "count", json_object_new_int64(consent->max_rows));
+  }
+  return EXIT_DONE;
+}
+
+static struct json_object *parameters_of(const char *name, const char *action,
+                                         struct json_object *config) {
+  struct json_object *parameters = API_FIELDS({"connector", name}, {"action", action});
+  json_object_object_add(parameters, "config", json_object_get(config));
+  return parameters;
+}
+
+/* `action` is the preview's name for `route`. `words` are the name and the CONFIG=VALUE arguments,
+ * which change `config`. An empty value removes a config. */
+static int save(struct cli *cli, const char *action, const char *route,
+                const struct consent *consent, struct json_object *config, int count,
                 char **words) {
+  static const char preview[] = "POST /connector-effects";
   for (int i = 1; i < count; i++) {
     char *value = words[i], *name = strsep(&value, "=");
     if (!value) return cli_error("invalid config \"%s\": expected CONFIG=VALUE", name);
     json_object_object_del(config, name);
     if (*value) json_object_object_add(config, name, json_object_new_string(value));
   }
-  struct json_object *parameters = API_FIELDS({"connector", words[0]});
-  json_object_object_add(parameters, "config", json_object_get(config));
-  return api_request(cli, route, parameters, NULL);
+  if (consent->is_dry)
+    return effects_show(cli, preview, parameters_of(words[0], action, config), true);
+
+  struct json_object *response;
+  int http_status;
+  int status =
+      api_try(cli, preview, parameters_of(words[0], action, config), &response, &http_status);
+  if (status != EXIT_DONE) return status;
+  /* If the preview has failed, nothing was shown. The change then reports, and audits, that error.
+   */
+  struct json_object *shown = http_status < 400 ? json_object_get(api_member(response, "effects"))
+                                                : json_object_new_array();
+  status = accept_effects(cli, consent, response);
+  if (status == EXIT_DONE) {
+    struct json_object *parameters = parameters_of(words[0], NULL, config);
+    if (!consent->is_forced) json_object_object_add(parameters, "shown", json_object_get(shown));
+    status = api_request(cli, route, parameters, NULL);
+  }
+  json_object_put(shown);
+  json_object_put(response);
+  return status;
 }
 
 int cmd_connector_create(struct cli *cli, int argc, char **argv) {
+  struct consent consent = {0};
+  const struct option_spec specs[] = {CONSENT_OPTIONS(consent)};
   struct option_usage usage = {
       .command = "connector create",
-      .synopsis = "NAME CONFIG=VALUE ...",
+      .synopsis = "NAME CONFIG=VALUE ... [options]",
       .description =
-          "Creates a connector. The class pgcursus.OutboxSource moves the rows of a table into a "
-          "topic, and pgcursus.FunctionSink passes the records of topics to an SQL function. The "
+          "Creates a connector. The class pgcursus.OutboxSource deletes the rows of a table and "
+          "publishes them, and pgcursus.FunctionSink passes the records of topics to an SQL "
+          "function. The "
           "owner of the table or function must first call pgcursus.grant_connector_source() or "
           "pgcursus.grant_connector_sink().",
       .examples =
@@ -114,30 +195,37 @@ int cmd_connector_create(struct cli *cli, int argc, char **argv) {
           "    table=shop.mails topic=mails\n"
           "  pgcursus connector create totals connector.class=pgcursus.FunctionSink \\\n"
           "    topics=orders function=shop.add_orders\n",
+      .options = specs,
+      .option_count = sizeof specs / sizeof *specs,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, -1, &words, &status)) return status;
   struct json_object *config = json_object_new_object();
-  status = save(cli, "POST /connectors", config, words, argv);
+  status = save(cli, "create", "POST /connectors", &consent, config, words, argv);
   json_object_put(config);
   return status;
 }
 
 int cmd_connector_alter(struct cli *cli, int argc, char **argv) {
+  struct consent consent = {0};
+  const struct option_spec specs[] = {CONSENT_OPTIONS(consent)};
   struct option_usage usage = {
       .command = "connector alter",
-      .synopsis = "CONNECTOR CONFIG=VALUE ...",
+      .synopsis = "CONNECTOR CONFIG=VALUE ... [options]",
       .description =
           "Sets the given configs and keeps the others. An empty value removes a "
           "config. A failed connector is restarted.",
       .examples = "  pgcursus connector alter mails topic=letters\n",
+      .options = specs,
+      .option_count = sizeof specs / sizeof *specs,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, -1, &words, &status)) return status;
   struct json_object *connector;
   status = request_connector(cli, argv[0], &connector);
   if (status != EXIT_DONE) return status;
-  status = save(cli, "PUT /connectors/{connector}", api_member(connector, "config"), words, argv);
+  status = save(cli, "alter", "PUT /connectors/{connector}", &consent,
+                api_member(connector, "config"), words, argv);
   json_object_put(connector);
   return status;
 }

@@ -6,6 +6,7 @@ import { ApiError, get, part, send } from '../core/api';
 import { Dialog } from '../parts/dialog';
 import { isEmpty, nothingChanged, useEdits } from '../parts/edits';
 import { Select, TextArea, TextField, useForm } from '../parts/fields';
+import { useConsent } from './consent';
 
 type Config = Record<string, string>;
 
@@ -61,17 +62,21 @@ const configField = { label: 'Configs', hint: 'One NAME=VALUE per line', require
 
 export function CreateConnector(): ReactNode {
   const [form, bind] = useForm({ name: '', type: 'source' as Connector['type'], config: withTemplate('', 'source') });
+  const consent = useConsent(form.config);
   function chooseType(type: Connector['type']) {
     bind('type').onChange(type);
     bind('config').onChange(withTemplate(form.config, type));
   }
   async function create() {
     const connector = form.name.trim();
-    await send('POST', '/connectors', { connector, config: parseConfig(form.config) });
+    const config = parseConfig(form.config);
+    await consent.submit({ connector, action: 'create', config }, (bound) =>
+      send('POST', '/connectors', { connector, config, ...bound }),
+    );
     return { message: `Created connector ${connector}.`, address: connectorPage(connector) };
   }
   return (
-    <Dialog title="Create a connector" button="Create" onSubmit={create}>
+    <Dialog title="Create a connector" button="Create" isReady={consent.isReady} onSubmit={create}>
       <div className="row">
         <TextField label="Name" required {...bind('name')} />
         <Select
@@ -86,9 +91,12 @@ export function CreateConnector(): ReactNode {
       </div>
       <TextArea {...configField} {...bind('config')} />
       <p className="muted">
+        {form.type === 'source' &&
+          'A source deletes each row that it publishes. To keep the rows, use pgcursus.outbox(). '}
         The owner of the {form.type === 'source' ? 'table' : 'function'} must first call{' '}
         <code>pgcursus.grant_connector_{form.type}()</code>.
       </p>
+      {consent.fields}
     </Dialog>
   );
 }
@@ -100,16 +108,20 @@ export function EditConnector({ seen: { connector: name, config } }: { seen: Con
       .join('\n'),
   );
   const editsOf = useEdits(config, async () => (await readConnector(name)).config);
+  const consent = useConsent(text);
   async function save() {
     const edits = await editsOf(parseConfig(text));
     if (isEmpty(edits)) return nothingChanged;
-    const changed = Object.entries(edits).map(([key, value]) => [key, value ?? null]);
-    await send('PATCH', connectorPath(name), { config: Object.fromEntries(changed) });
+    const changed = Object.fromEntries(Object.entries(edits).map(([key, value]) => [key, value ?? null]));
+    await consent.submit({ connector: name, action: 'amend', config: changed }, (bound) =>
+      send('PATCH', connectorPath(name), { config: changed, ...bound }),
+    );
     return `Saved connector ${name}.`;
   }
   return (
-    <Dialog title={`Edit ${name}`} button="Save" onSubmit={save}>
+    <Dialog title={`Edit ${name}`} button="Save" isReady={consent.isReady} onSubmit={save}>
       <TextArea {...configField} value={text} onChange={setText} />
+      {consent.fields}
     </Dialog>
   );
 }

@@ -89,6 +89,7 @@ function Details({ row }: { row: Connector }): ReactNode {
             facts={[
               ['From', origin(row)],
               ['To', target(row)],
+              row.type === 'source' && ['Published rows', 'deleted from the table'],
               row.type === 'sink' && ['Consumer group', <a href={groupPage(group)}>{group}</a>],
             ]}
           />

@@ -16,7 +16,7 @@ DATA_PLANE = set("""
     begin_deletions begin_transfer check_remote_store compare_remote_objects finish_deletions finish_offload finish_upload
     accept_deliveries cancel_job cancel_jobs cancel_jobs_as change_job_as clean_queues expire_job_states run_job_now
     show_groups show_queues check_clock
-    cancel_delayed cancel_delayed_as change_bucket change_key change_key_at_revision check_log_epoch
+    cancel_delayed cancel_delayed_as change_bucket change_key change_key_at_revision check_log_epoch connector_effects
     check_outbox_delay claim_push
     classic_group_join_member classic_group_record_heartbeat classic_group_remove_members classic_group_sync_late
     classic_group_sync_member clean_transactions commit_group_offsets commit_offset commit_offset_as

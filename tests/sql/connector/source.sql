@@ -38,5 +38,32 @@ SELECT is(pg_temp.payloads('bodies'), :'expected', 'and_a_source');
 CREATE DOMAIN app.document AS json;
 SELECT is(text_of(bytes_of('"\u0000"'::app.document)) || text_of(bytes_of(ARRAY['"\u0000"'::json])), '"\u0000"["\u0000"]',
           'also_in_a_domain_or_an_array');
+
+-- ---- previews ----
+CREATE FUNCTION pg_temp.effects(_action text, _name text, _config jsonb) RETURNS text LANGUAGE sql AS $$
+  SELECT string_agg(concat_ws(' ', e.kind, e.name, e.count), '; ') FROM pgcursus_internal.connector_effects(_action, _name, _config) e
+$$;
+SELECT pg_temp.as_app($$
+  CREATE TABLE people (id serial PRIMARY KEY, name text, "E-mail" text);
+  CREATE TABLE staff (desk int) INHERITS (people);
+  CREATE TABLE visits (id int PRIMARY KEY, person int REFERENCES people ON DELETE CASCADE);
+  CREATE TABLE notes (visit int REFERENCES visits ON DELETE SET NULL);
+  INSERT INTO people (name) VALUES ('a'), ('b'), ('hidden');
+  ALTER TABLE people ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+  CREATE POLICY shown ON people USING (name <> 'hidden');
+  SELECT pgcursus.grant_connector_source('people')$$) \g /dev/null
+\set people '{"connector.class": "pgcursus.OutboxSource", "table": "app.people", "topic": "t", "payload.column": "name"}'
+SELECT is(pg_temp.effects('create', 'people', :'people'),
+          'rows app.people 2; columns id, "E-mail", desk; cascade app.notes; cascade app.visits',
+          'a_preview_has_the_rows_that_the_owner_sees_the_lost_columns_and_the_cascades');
+SELECT jsonb_agg(e) AS shown FROM pgcursus_internal.connector_effects('create', 'people', :'people') e \gset
+INSERT INTO app.people (name) VALUES ('c');
+SELECT throws_ok(format('SELECT pgcursus_internal.change_connector(%L, %L, %L, %L)', 'create', 'people', :'people', :'shown'),
+                 'PC001', 'effects_changed', 'a_source_is_not_created_for_more_rows_than_were_shown');
+DELETE FROM app.people WHERE name = 'a';
+SELECT pgcursus_internal.change_connector('create', 'people', :'people', :'shown') \g /dev/null
+SELECT is(pg_temp.effects('amend', 'people', '{"key.column": "id"}'), NULL, 'a_change_that_loses_nothing_more_has_no_effects');
+SELECT alike(pg_temp.effects('amend', 'people', '{"payload.column": "id"}'), '%columns name, %', 'but_one_that_loses_a_column_has');
+SELECT is(pg_temp.step('people'), '2', 'a_step_moves_the_rows_that_the_preview_has_counted');
 SELECT * FROM finish();
 ROLLBACK;

@@ -52,7 +52,7 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
               -- These manage or use the gateway of the caller's table or function.
               AND o.proname !~ '^(grant|revoke)_connector_'
               AND o.proname NOT IN ('set_connector_gateway', 'connector_gateways', 'take_table_rows', 'table_rows_statement',
-                                    'source_batch_bytes')
+                                    'source_batch_bytes', 'table_inspection_statement', 'source_order')
               AND o.proname NOT IN (SELECT f.proname FROM pg_temp.ours f WHERE f.takes_any_type)), NULL,
           'only_security_definer_functions_are_granted');
 SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o WHERE o.prosecdef AND o.takes_any_type), NULL,

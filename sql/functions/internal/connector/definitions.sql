@@ -20,12 +20,14 @@
 -- change_connector: creates, changes or deletes a connector.
 --
 -- Arguments: _action  create, alter, amend, delete, pause, resume or restart; _name;
---            _config  for create and alter: all configs. For amend: those that change, with null to remove one.
--- Errors:    PC001 connector_not_found {connector}, connector_exists {connector}, and as check_connector().
+--            _config  for create and alter: all configs. For amend: those that change, with null to remove one;
+--            _shown   for those three: the result of connector_effects() that the user has confirmed; NULL: no bound.
+-- Errors:    PC001 connector_not_found {connector}, connector_exists {connector}, and as check_connector() and check_effects_shown().
 -- Tables:    connector_definitions, lost_offsets (written).
 --
--- It does not wait for a step in progress. Only resume ends a pause; alter, resume and restart end a failure.
-CREATE OR REPLACE FUNCTION pgcursus_internal.change_connector(_action text, _name text, _config jsonb)
+-- It does not wait for a step in progress, except to count the rows of that step's table. Only resume ends a pause; alter, resume and
+-- restart end a failure.
+CREATE OR REPLACE FUNCTION pgcursus_internal.change_connector(_action text, _name text, _config jsonb, _shown jsonb DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -35,6 +37,9 @@ AS $$
 DECLARE
   _max_connectors CONSTANT int := 100;
 BEGIN
+  IF _shown IS NOT NULL THEN  -- before any lock for which a step may wait
+    PERFORM check_effects_shown(ARRAY(SELECT e FROM connector_effects(_action, _name, _config) e), _shown);
+  END IF;
   IF _action = 'amend' THEN
     _config := jsonb_strip_nulls((SELECT c.config FROM connector_definitions c WHERE c.name = _name FOR NO KEY UPDATE) || _config);
     _action := 'alter';
@@ -193,7 +198,7 @@ BEGIN
 END
 $$;
 
--- check_connector (private): validates a new or changed connector against its table or function and its topics.
+-- check_connector: validates a new or changed connector against its table or function and its topics.
 --
 -- Errors:    as reject_connector().
 -- Tables:    topic_definitions, acl_entries, system catalogs (read).

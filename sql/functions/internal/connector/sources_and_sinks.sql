@@ -24,7 +24,8 @@
 
 -- take_table_rows: deletes the first rows of a source connector's table, by order.column and primary key, and converts them.
 --
--- Arguments: _table; _key, _payload  column names; NULL: no key, and the whole row as JSON; _max_rows.
+-- Arguments: _table; _key, _payload  column names; NULL: no key, and the whole row as JSON;
+--            _max_rows  if negative, nothing is deleted, and the result is that of table_inspection_statement().
 -- Returns:   the keys, followed by the payloads; NULL without rows. The row that reaches source_batch_bytes() is the last.
 -- Errors:    as check_connector_step(), and any error of the table's triggers.
 -- Tables:    _table (written).
@@ -42,7 +43,11 @@ DECLARE
 BEGIN
   PERFORM 'PRAGMA:disable:security_warnings';  -- plpgsql_check cannot see that the names are quoted
   PERFORM pgcursus_internal.check_connector_step(_table::pg_catalog.oid);
-  EXECUTE pgcursus_internal.table_rows_statement(_table, _key, _payload) INTO _rows USING _max_rows;
+  IF _max_rows OPERATOR(pg_catalog.<) 0 THEN  -- a gateway belongs to its owner, so an upgrade cannot give it another parameter
+    EXECUTE pgcursus_internal.table_inspection_statement(_table) INTO _rows USING pg_catalog.abs(_max_rows);
+  ELSE
+    EXECUTE pgcursus_internal.table_rows_statement(_table, _key, _payload) INTO _rows USING _max_rows;
+  END IF;
   RETURN _rows;
 END
 $$;
@@ -50,7 +55,7 @@ $$;
 -- table_rows_statement: the statement that take_table_rows() executes. Its parameter is the maximum number of rows.
 --
 -- Arguments: as take_table_rows().
--- Tables:    pg_index, pg_attribute (read).
+-- Tables:    pg_attribute (read), and as source_order().
 --
 -- The statement runs with the search_path of the table's owner, where another role may have created overloads. Every
 -- function and operator in it is therefore qualified.
@@ -94,14 +99,50 @@ AS $$
      SELECT pg_catalog.array_cat(pg_catalog.array_agg(key ORDER BY position), pg_catalog.array_agg(payload ORDER BY position))
        FROM pgcursus_taken',
     _table,
-    'ORDER BY ' || nullif(concat_ws(', ', 't.' || quote_ident(nullif(current_setting('pgcursus.order_column', true), '')),
-                                    string_agg(format('t.%I', a.attname), ', ' ORDER BY n)), ''),
+    (SELECT 'ORDER BY ' || o.columns FROM pgcursus_internal.source_order(_table) o),
     coalesce((SELECT c.bytes FROM columns c WHERE c.name = _key), 'NULL::pg_catalog.bytea'),
     coalesce((SELECT c.bytes FROM columns c WHERE c.name = _payload), 'pgcursus_internal.bytes_of(t.*)'))
-    FROM pg_index i
-   CROSS JOIN generate_series(0, i.indnkeyatts - 1) n
-    JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[n]
-   WHERE i.indrelid = _table AND i.indisprimary
+$$;
+
+-- table_inspection_statement: a statement that reads the rows which take_table_rows() would delete. Its parameter bounds the count.
+--
+-- Returns:   a statement whose result is two texts in UTF-8: the number of rows, and the first one, as in (id)=(17).
+-- Tables:    as source_order().
+--
+-- Every function is qualified, as in table_rows_statement(). Without an index on order.column, finding the first row reads the whole table,
+-- as each step does.
+CREATE OR REPLACE FUNCTION pgcursus_internal.table_inspection_statement(_table regclass)
+RETURNS text
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+  SELECT format(
+    'SELECT ARRAY[
+       (SELECT pg_catalog.convert_to(pg_catalog.concat(pg_catalog.count(*)), ''UTF8'') FROM (SELECT FROM %1$s LIMIT $1) t),
+       (SELECT pg_catalog.convert_to(pg_catalog.concat(%2$L::pg_catalog.text, ROW(%3$s)), ''UTF8'') FROM %1$s t ORDER BY %3$s LIMIT 1)]',
+    _table, '(' || o.names || ')=', o.columns)
+    FROM pgcursus_internal.source_order(_table) o
+$$;
+
+-- source_order: the columns by which the current step orders its table: order.column, and then the primary key.
+--
+-- Returns:   columns  as a list for the alias t; names  as a list for a message. NULL if there are none.
+-- Tables:    pg_index, pg_attribute (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.source_order(_table regclass, OUT columns text, OUT names text)
+LANGUAGE sql STABLE
+SET search_path = pg_catalog, pg_temp
+AS $$
+  SELECT string_agg(format('t.%I', c.name), ', ' ORDER BY c.position), string_agg(c.name, ', ' ORDER BY c.position)
+    FROM (SELECT u.name, min(u.position) AS position
+            FROM (SELECT nullif(current_setting('pgcursus.order_column', true), '') AS name, -1 AS position
+                   UNION ALL
+                  SELECT a.attname::text, n
+                    FROM pg_index i
+                   CROSS JOIN generate_series(0, i.indnkeyatts - 1) n
+                    JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = i.indkey[n]
+                   WHERE i.indrelid = _table AND i.indisprimary) u
+           WHERE u.name IS NOT NULL
+           GROUP BY u.name) c
 $$;
 
 -- publish_table_rows: publishes the result of take_table_rows().

@@ -107,6 +107,9 @@ BEGIN
     ELSE
       _pause_ms := _pause_ms << _permanent;
       _permanent := _permanent + 1;
+      IF _settings.type = 'source' AND _attempted = 1 THEN
+        error := concat_ws(': ', describe_source_row(_settings), error);
+      END IF;
     END IF;
   END;
   PERFORM pg_advisory_unlock_all();  -- session-level locks of the user's code
