@@ -249,7 +249,8 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.show_buckets, pgcursus_internal.show_keys, pgcursus_internal.show_key_history,
   pgcursus_internal.show_stores, pgcursus_internal.show_objects, pgcursus_internal.show_object_part,
   pgcursus_internal.show_value_part, pgcursus_internal.show_bucket_changes, pgcursus_internal.save_object_part,
-  pgcursus_internal.change_key_at_revision, pgcursus_internal.bucket_deletion_effects
+  pgcursus_internal.change_key_at_revision, pgcursus_internal.delete_key_audited, pgcursus_internal.delete_object_audited,
+  pgcursus_internal.bucket_deletion_effects
 '),
 
 -- The console. The broker authorizes the client.

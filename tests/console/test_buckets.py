@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from api_client import Api
 from browser import NEXT_FRAME
 from credentials import set_user
 from harness import sql, wait_until
@@ -187,6 +188,60 @@ def test_a_key_is_deleted_with_its_history(browser, settings):
     browser.click("Delete the key")
     browser.see("Deleted key limits")
     assert "first" not in history(settings, "limits")
+
+
+def test_a_bucket_without_a_history_does_not_offer_to_keep_one(browser, settings):
+    sql(settings.dsn, "SELECT pgcursus.create_bucket('plain'); SELECT pgcursus.kv_put('plain', 'limits', 'first')")
+    browser.open(settings, "buckets/plain?key=limits")
+    browser.open_dialog("Delete")
+    browser.see("The bucket keeps no history, so the value is lost.")
+    assert "Also remove" not in browser.text()
+    browser.click("Delete the key")
+    browser.see("Deleted key limits")
+    assert history(settings, "limits", "plain") == [""]
+
+
+def test_deleting_a_key_with_a_full_history_names_the_revision_that_is_lost(browser, settings):
+    for value in "2345":
+        put(settings, "limits", value)
+    open_key(browser, settings, "Delete")
+    browser.see("The history is full, so its oldest revision is lost.", "Also remove its history of 4 revisions")
+    browser.click("Delete the key")
+    browser.see("Deleted key limits")
+    assert history(settings, "limits") == ["2", "3", "4", "5", ""]
+
+
+@pytest.mark.parametrize("count, heading", [(10, "10 revisions"), (40, "The newest 32 of 40 revisions")])
+def test_a_history_of_large_values_is_counted_in_full(browser, settings, count, heading):
+    puts = f"SELECT count(pgcursus.kv_put('large', 'k', repeat('x ', 300000))) FROM generate_series(1, {count})"
+    sql(settings.dsn, f"SELECT pgcursus.create_bucket('large', 50); {puts}")
+    browser.open(settings, "buckets/large?key=k")
+    wait_until(lambda: heading in "".join(browser.texts(".head")), what="the number of revisions")
+    assert sql(settings.dsn, "SELECT count(*) FROM pgcursus.kv_history('large', 'k')") == [[str(count)]]
+
+
+@pytest.mark.parametrize("button, submission", [("Edit", "Save"), ("Delete", "Delete the key")])
+def test_a_key_of_a_later_bucket_with_the_same_name_is_not_changed(browser, settings, button, submission):
+    open_key(browser, settings, button)
+    sql(settings.dsn, "SELECT pgcursus.drop_bucket('settings'); SELECT pgcursus.create_bucket('settings', 5)")
+    put(settings, "limits", "theirs")
+    browser.click(submission)
+    browser.see("limits was changed in the meantime")
+    assert history(settings, "limits") == ["theirs"]
+
+
+def test_deleting_a_key_or_an_object_is_audited(browser, settings):
+    open_key(browser, settings, "Delete")
+    browser.click("Delete the key")
+    browser.see("Deleted key limits")
+    api = Api(settings)
+    assert api.request("DELETE", "/api/v1/buckets/settings/keys", dict(key="limits", purge=True))[0] == 200
+    assert api.request("DELETE", "/api/v1/stores/backups/objects", dict(name="notes"))[0] == 204
+    assert (history(settings, "limits"), objects(settings)) == ([], [])
+    browser.open(settings, "audit")
+    browser.see(
+        "delete_key bucket settings: limits", "purge_key bucket settings: limits", "delete_object store backups: notes"
+    )
 
 
 def test_a_value_that_a_form_would_damage_cannot_be_edited(browser, settings):

@@ -42,9 +42,15 @@ static CONTROL_STATEMENT(
     .base.types = {DB_TEXT, DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(
     change_key_at_revision,
-    .base.sql = "SELECT * FROM pgcursus_internal.change_key_at_revision($1,$2,$3,$4,$5)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_BYTEA, DB_INT4, DB_INT8},
+    .base.sql = "SELECT * FROM pgcursus_internal.change_key_at_revision($1,$2,$3,$4,$5,$6)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_BYTEA, DB_INT4, DB_INT8, DB_INT8},
     .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
+static CONTROL_STATEMENT(
+    delete_key_audited,
+    .base.sql = "SELECT * FROM pgcursus_internal.delete_key_audited($1,$2,$3,$4,$5)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_BOOL, DB_INT8, DB_INT8},
+    .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true,
+    .audit = {"delete_key", "bucket", 1});
 static CONTROL_STATEMENT(show_objects,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_objects($1,$2,$3,$4)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4},
@@ -53,12 +59,16 @@ static CONTROL_STATEMENT(show_object_part,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_object_part($1,$2,$3)",
                          .base.types = {DB_TEXT, DB_TEXT, DB_INT8}, .isolation = CONTROL_SNAPSHOT,
                          .is_read_only = true);
-/* Exclusive for the object's name, as in kv/objects.c. */
+/* These two are exclusive for the object's name, as in kv/objects.c. */
 static CONTROL_STATEMENT(
     save_object_part,
     .base.sql = "SELECT * FROM pgcursus_internal.save_object_part($1,$2,$3,$4,$5,$6,$7)",
     .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT8, DB_BOOL, DB_BYTEA},
     .isolation = CONTROL_READ_COMMITTED, .is_exclusive = true);
+static CONTROL_STATEMENT(delete_object_audited,
+                         .base.sql = "SELECT pgcursus_internal.delete_object_audited($2,$1)",
+                         .base.types = {DB_TEXT, DB_TEXT}, .isolation = CONTROL_READ_COMMITTED,
+                         .is_exclusive = true, .audit = {"delete_object", "store", 2});
 enum { PART_DATA_PARAMETER = 6 };
 
 /* ------------------------------------------------------------------ authorization */
@@ -142,12 +152,6 @@ static void create_store(struct api_call *call) {
   objects_create_store(&call->request, api_text(call, "store"), api_respond_empty);
 }
 
-static void delete_object(struct api_call *call) {
-  if (!authorize(call)) return;
-  objects_delete(&call->request, api_text(call, "store"), api_text(call, "name"),
-                 api_respond_empty);
-}
-
 static void put_object_part(struct api_call *call) {
   struct slice data;
   if (!decode_data(call, &data)) return;
@@ -181,18 +185,27 @@ static void on_key_changed(struct bucket_change *change, const struct control_re
   api_respond(call);
 }
 
-static void change_key(struct api_call *call, enum bucket_operation operation, struct slice value) {
-  struct slice key = api_text(call, "key");
-  if (!authorize(call)) return;
-  if (key.length > INT16_MAX) {
-    api_reject(call, MHD_HTTP_CONTENT_TOO_LARGE, "invalid_parameter", "The key exceeds %d bytes.",
-               INT16_MAX);
-    return;
-  }
-  if (api_text(call, "expected_revision").data) {
+/* Like authorize(), and also checks the parameter `key`. */
+static bool admit_change(struct api_call *call) {
+  if (!authorize(call)) return false;
+  if (api_text(call, "key").length <= INT16_MAX) return true;
+  api_reject(call, MHD_HTTP_CONTENT_TOO_LARGE, "invalid_parameter", "The key exceeds %d bytes.",
+             INT16_MAX);
+  return false;
+}
+
+static struct db_value optional_number(const struct api_call *call, const char *name) {
+  return api_text(call, name).data ? db_number(api_number(call, name)) : DB_NULL;
+}
+
+static void put_key(struct api_call *call) {
+  struct slice key = api_text(call, "key"), value = api_text(call, "value");
+  if ((!value.data && !decode_data(call, &value)) || !admit_change(call)) return;
+  if (api_text(call, "expected_revision").data || api_text(call, "expected_version").data) {
     request_query(&call->request, &change_key_at_revision,
                   DB_VALUES(db_text(api_text(call, "bucket")), db_text(key), db_text(value),
-                            db_number(operation), db_number(api_number(call, "expected_revision"))),
+                            db_number(BUCKET_PUT), optional_number(call, "expected_revision"),
+                            optional_number(call, "expected_version")),
                   api_respond_row);
     return;
   }
@@ -201,19 +214,14 @@ static void change_key(struct api_call *call, enum bucket_operation operation, s
   change->change = (struct bucket_change){.bucket = api_text(call, "bucket"),
                                           .key = key,
                                           .value = value,
-                                          .operation = operation,
+                                          .operation = BUCKET_PUT,
                                           .deadline_us = call->request.deadline_us,
                                           .on_done = on_key_changed};
   buckets_change(&call->request, &change->change);
 }
 
-static void put_key(struct api_call *call) {
-  struct slice value = api_text(call, "value");
-  if (value.data || decode_data(call, &value)) change_key(call, BUCKET_PUT, value);
-}
-
 static void delete_key(struct api_call *call) {
-  change_key(call, api_number(call, "purge") ? BUCKET_PURGE : BUCKET_DELETE, slice_text(""));
+  if (admit_change(call)) api_run_statement(call);
 }
 
 /* ------------------------------------------------------------------ routes */
@@ -223,6 +231,9 @@ static void delete_key(struct api_call *call) {
 #define EXPECTED_REVISION                                                                       \
   OPTIONAL("expected_revision",                                                                 \
            "Fail unless the key has this revision; 0: unless it has no value", .type = DB_INT8, \
+           .maximum = INT64_MAX)
+#define EXPECTED_VERSION                                                                           \
+  OPTIONAL("expected_version", "Fail unless the bucket still has this `version`", .type = DB_INT8, \
            .maximum = INT64_MAX)
 #define STORE REQUIRED("store", "Store name")
 #define OBJECT REQUIRED("name", "Object name")
@@ -289,7 +300,8 @@ const struct api_route bucket_routes[] = {
      {OPERATION_WRITE_BUCKET},
      "Sets the value of a key. The body may have 12 MiB.",
      {BUCKET, KEY, OPTIONAL("value", "The value as text; empty by default"),
-      OPTIONAL("base64", "The value in Base64, if `value` is omitted"), EXPECTED_REVISION},
+      OPTIONAL("base64", "The value in Base64, if `value` is omitted"), EXPECTED_REVISION,
+      EXPECTED_VERSION},
      .is_metered = true,
      .max_body_bytes = MAX_PUT_BODY_BYTES,
      .handle = put_key,
@@ -300,7 +312,8 @@ const struct api_route bucket_routes[] = {
      "Deletes a key.",
      {BUCKET, KEY,
       OPTIONAL("purge", "Also remove its history", .type = DB_BOOL, .has_default = true),
-      EXPECTED_REVISION},
+      EXPECTED_REVISION, EXPECTED_VERSION},
+     .statement = &delete_key_audited,
      .handle = delete_key,
      .response = "The new `revision`."},
     {"GET",
@@ -335,8 +348,10 @@ const struct api_route bucket_routes[] = {
      .statement = &show_key_history,
      .handle = run_statement,
      .list = "entries",
-     .response = "`entries`, each with `revision`, `created_at`, `operation` (`put` or `delete`), "
-                 "`bytes` and the first 128 KiB as `value`."},
+     .response =
+         "`entries`, each with `revision`, `created_at`, `operation` (`put` or `delete`), "
+         "`bytes`, the first 128 KiB as `value`, the number of `older` revisions, and the bucket's "
+         "`max_history` and `version`."},
 
     {"GET",
      "/stores",
@@ -366,8 +381,10 @@ const struct api_route bucket_routes[] = {
      "/stores/{store}/objects",
      {OPERATION_WRITE_STORE},
      "Deletes an object.",
-     {STORE, OBJECT},
-     .handle = delete_object},
+     {OBJECT, STORE},
+     .statement = &delete_object_audited,
+     .is_silent = true,
+     .handle = run_statement},
     {"GET",
      "/stores/{store}/content",
      {OPERATION_READ_STORE},

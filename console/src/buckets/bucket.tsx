@@ -18,7 +18,17 @@ import { Loaded } from '../parts/loaded';
 import { CopyButton } from '../parts/messages';
 import { Pager, Table } from '../parts/table';
 import { ago, bytes, pill, visibleName } from '../parts/values';
-import { type BucketSettings, DeleteKey, type Entry, PutKey, bucketPath, currentOf, readEntries } from './keys';
+import {
+  type BucketSettings,
+  DeleteKey,
+  type Entry,
+  type HistoryEntry,
+  PutKey,
+  bucketPath,
+  countRevisions,
+  currentOf,
+  readEntries,
+} from './keys';
 
 const isWhole = ({ value, bytes }: Entry) => value !== null && bytesOf(value).length === bytes;
 
@@ -57,6 +67,11 @@ function obstacleToEditing(entry: Entry): string | undefined {
   if (entry.value.includes('\r')) return 'a browser would change its carriage returns';
 }
 
+function summaryOfHistory(entries: HistoryEntry[]): string {
+  const all = plural(countRevisions(entries), 'revision');
+  return entries.at(-1)?.older ? `The newest ${entries.length} of ${all}` : all;
+}
+
 function KeyPage({ bucket, name, may }: { bucket: string; name: string; may: May }): ReactNode {
   const load = useLoader({ bucket, name }, 5, (signal) => readEntries(bucket, name, signal));
   const entry = load.data && currentOf(load.data);
@@ -67,9 +82,7 @@ function KeyPage({ bucket, name, may }: { bucket: string; name: string; may: May
     <>
       <Head
         title={visibleName(name)}
-        under={
-          load.data && (load.data.length === 100 ? 'The newest 100 revisions' : plural(load.data.length, 'revision'))
-        }
+        under={load.data && summaryOfHistory(load.data)}
         crumb={[`Bucket ${bucket}`, bucketPage(bucket)]}
       >
         {text !== undefined && <CopyButton text={text}>Copy the value</CopyButton>}

@@ -21,23 +21,44 @@ export interface Entry {
   value: Bytes | null; // its start; null for a delete
 }
 
+export interface HistoryEntry extends Entry {
+  older: number; // retained revisions
+  max_history: number; // of the bucket
+  version: number; // of the bucket; a later one with the same name repeats the revisions
+}
+
 export const bucketPath = (bucket: string): string => `/buckets/${part(bucket)}`;
 
 // Newest first.
-export const readEntries = async (bucket: string, key: string, signal?: AbortSignal): Promise<Entry[]> =>
-  (await get<{ entries: Entry[] }>(`${bucketPath(bucket)}/history`, { key }, signal)).entries;
+export const readEntries = async (bucket: string, key: string, signal?: AbortSignal): Promise<HistoryEntry[]> =>
+  (await get<{ entries: HistoryEntry[] }>(`${bucketPath(bucket)}/history`, { key }, signal)).entries;
 
-export const currentOf = (entries: Entry[]): Entry | undefined => (entries[0]?.value === null ? undefined : entries[0]);
+export const currentOf = (entries: HistoryEntry[]): HistoryEntry | undefined =>
+  entries[0]?.value === null ? undefined : entries[0];
+
+// Including those that the response omits.
+export const countRevisions = (entries: HistoryEntry[]): number => (entries.length ? entries[0].older + 1 : 0);
+
+interface KeyEntry {
+  key: string;
+  entry: HistoryEntry;
+}
 
 // Without `edited`, the key is new.
-export function PutKey({ bucket, edited }: { bucket: string; edited?: { key: string; entry: Entry } }): ReactNode {
+export function PutKey({ bucket, edited }: { bucket: string; edited?: KeyEntry }): ReactNode {
   const [form, bind] = useForm({ key: edited?.key ?? '', value: edited ? textOf(edited.entry.value!) : '' });
-  const [conflict, setConflict] = useState<{ key: string; entry: Entry }>();
+  const [conflict, setConflict] = useState<KeyEntry>();
   const key = edited?.key ?? form.key.trim();
   const other = conflict?.key === key ? conflict.entry : undefined;
 
   async function save() {
-    const body = { key, value: form.value, expected_revision: (other ?? edited?.entry)?.revision ?? 0 };
+    const seen = other ?? edited?.entry;
+    const body = {
+      key,
+      value: form.value,
+      expected_revision: seen?.revision ?? 0,
+      ...(seen && { expected_version: seen.version }),
+    };
     try {
       const { revision } = await send<Entry>('PUT', `${bucketPath(bucket)}/keys`, body);
       return `Saved ${key} as revision ${revision}.`;
@@ -73,16 +94,27 @@ export function PutKey({ bucket, edited }: { bucket: string; edited?: { key: str
   );
 }
 
-export function DeleteKey({ bucket, name, entries }: { bucket: string; name: string; entries: Entry[] }): ReactNode {
+export function DeleteKey({
+  bucket,
+  name,
+  entries,
+}: {
+  bucket: string;
+  name: string;
+  entries: HistoryEntry[];
+}): ReactNode {
   const entry = currentOf(entries);
   const [purges, setPurges] = useState(!entry);
-  const history = `history of ${plural(entries.length, 'revision')}${entries.length === 100 ? ' or more' : ''}`;
+  const { max_history: maxHistory, version } = entries[0];
+  const count = countRevisions(entries);
+  const kept = Math.min(count, maxHistory - 1); // the deletion is an entry too
   async function remove() {
     try {
       await send('DELETE', `${bucketPath(bucket)}/keys`, {
         key: name,
         purge: purges,
         expected_revision: entry?.revision ?? 0,
+        expected_version: version,
       });
     } catch (failure) {
       if (!hasCode(failure, 'key_revision_conflict')) throw failure;
@@ -97,7 +129,7 @@ export function DeleteKey({ bucket, name, entries }: { bucket: string; name: str
     return (
       <Dialog title={`Remove the history of ${name}?`} button="Remove the history" isDangerous onSubmit={remove}>
         <p>
-          This removes the deleted key’s {history} from bucket {bucket}.
+          This removes the deleted key’s history of {plural(count, 'revision')} from bucket {bucket}.
         </p>
       </Dialog>
     );
@@ -106,10 +138,14 @@ export function DeleteKey({ bucket, name, entries }: { bucket: string; name: str
     <Dialog title={`Delete ${name}?`} button="Delete the key" isDangerous onSubmit={remove}>
       <p>
         This deletes revision {entry.revision} of the key in bucket {bucket}.
+        {kept === 0 && ' The bucket keeps no history, so the value is lost.'}
+        {kept > 0 && kept < count && ' The history is full, so its oldest revision is lost.'}
       </p>
-      <Checkbox value={purges} onChange={setPurges}>
-        {`Also remove its ${history}`}
-      </Checkbox>
+      {kept > 0 && (
+        <Checkbox value={purges} onChange={setPurges}>
+          {`Also remove its history of ${plural(kept, 'revision')}`}
+        </Checkbox>
+      )}
     </Dialog>
   );
 }

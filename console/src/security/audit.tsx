@@ -38,6 +38,8 @@ const outcomes: Record<string, Tone> = {
 // What tells an event from its opposite, such as a denying entry from an allowing one.
 function gistOf({ operation, object_type: type, details }: AuditEvent): string {
   if (type === 'acl' && details.permission) return `${details.permission} ${details.principal} ${details.operation}`;
+  if (['delete_key', 'purge_key', 'delete_object'].includes(operation))
+    return String(details.key ?? details.object ?? '');
   const limits = Object.entries(details).filter(([name]) => /_rate$|^max_/.test(name));
   if (operation !== 'set_quota' || !limits.length) return '';
   return limits.every(([, value]) => value === null) ? 'all limits removed' : '';

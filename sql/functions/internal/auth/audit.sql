@@ -57,7 +57,7 @@ BEGIN
   END LOOP;
 
   IF _operation IN ('delete_topic', 'truncate_topic', 'delete_records', 'alter_topic', 'alter_topic_configs',
-                    'delete_bucket', 'abort_transaction') THEN
+                    'delete_bucket', 'delete_key', 'purge_key', 'delete_object', 'abort_transaction') THEN
     BEGIN
       INSERT INTO audit_events SELECT * FROM unnest(_events);
     EXCEPTION WHEN disk_full OR internal_error THEN  -- these operations are the way to free space; the second is for a quota

@@ -87,11 +87,14 @@ $$;
 
 -- show_key_history: returns the newest retained entries of a key, newest first, for the console.
 --
--- Returns:   value  the first 128 KiB; NULL for a delete.
+-- Returns:   value    the first 128 KiB; NULL for a delete. The entries end after about 4 MiB of these, or at 100;
+--            older    the number of retained entries before this one;
+--            max_history, version  of the bucket, as in show_bucket_changes().
 -- Errors:    bucket_not_found.
 -- Tables:    as entries_of_key().
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_key_history(_bucket text, _key text)
-RETURNS TABLE (revision bigint, created_at timestamptz, operation text, bytes int, value json)
+RETURNS TABLE (
+  revision bigint, created_at timestamptz, operation text, bytes int, value json, older bigint, max_history int, version bigint)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -99,20 +102,26 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
   SELECT e.revision, e.created_at, CASE e.operation WHEN kv_operation('put') THEN 'put' ELSE 'delete' END,
          CASE e.operation WHEN kv_operation('put') THEN octet_length(e.value) END,
-         CASE e.operation WHEN kv_operation('put') THEN prefix_to_json(e.value, 131072) END
-    FROM entries_of_key(_bucket, convert_to(_key, 'UTF8'), 4194304) e
+         CASE e.operation WHEN kv_operation('put') THEN prefix_to_json(e.value, 131072) END, e.older, b.max_history, b.bucket_id
+    FROM bucket_named(_bucket) b,
+         (SELECT k.*, row_number() OVER (ORDER BY k.revision) - 1 AS older,
+                 sum(least(coalesce(octet_length(k.value), 0), 131072)) OVER (ORDER BY k.revision DESC) AS shown_bytes
+            FROM entries_of_key(_bucket, convert_to(_key, 'UTF8'), 9223372036854775807) k
+           ORDER BY k.revision DESC
+           LIMIT 100) e
+   WHERE e.shown_bytes <= 4194304
    ORDER BY e.revision DESC
-   LIMIT 100
 $$;
 
 -- change_key_at_revision: puts, deletes or purges a key for a broker's client, unless it has changed since the client read it.
 --
--- Arguments: _operation  as in change_bucket(); _expected  as in change_key().
+-- Arguments: _operation  as in change_bucket(); _expected  as in change_key();
+--            _version  the bucket's version that the client has read, because a later bucket repeats the revisions; NULL: any.
 -- Returns:   revision  of the change.
 -- Errors:    PC001 bucket_not_found {bucket}, value_too_long {bucket, reason}, key_revision_conflict {revision, expected}.
 -- Tables:    as locked_key_revision() and change_bucket().
 CREATE OR REPLACE FUNCTION pgcursus_internal.change_key_at_revision(
-  _bucket text, _key text, _value bytea, _operation int, _expected bigint, OUT revision bigint)
+  _bucket text, _key text, _value bytea, _operation int, _expected bigint, _version bigint, OUT revision bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -122,17 +131,43 @@ DECLARE
   _bytes   CONSTANT pg_catalog.bytea := convert_to(_key, 'UTF8');
   _found   CONSTANT pgcursus_internal.kv_buckets := bucket_named(_bucket);
   _current CONSTANT bigint := locked_key_revision(_found, _bytes);
+  _change  pgcursus_internal.kv_change;
 BEGIN
-  IF _current <> _expected THEN
+  IF _found.bucket_id <> _version THEN
+    PERFORM raise_error('key_revision_conflict', jsonb_build_object(
+      'revision', format('%s in a new bucket of that name', _current), 'expected', 'the one that was read'));
+  ELSIF _current <> _expected THEN
     PERFORM raise_error('key_revision_conflict', jsonb_build_object('revision', _current, 'expected', _expected));
   ELSIF octet_length(_value) > _found.max_value_bytes THEN
     PERFORM raise_error('value_too_long', jsonb_build_object('bucket', _bucket, 'reason', format(
       'a value of %s bytes exceeds the bucket''s limit of %s', octet_length(_value), _found.max_value_bytes)));
   END IF;
-  revision := (change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL)).first_revision;
-  IF revision IS NULL THEN
+  _change := change_bucket(_bucket, ARRAY[_bytes], ARRAY[_value], ARRAY[_operation], NULL);
+  IF _change.bucket_id IS DISTINCT FROM _found.bucket_id THEN  -- it was deleted during the wait for its lock
     PERFORM raise_error('bucket_not_found', jsonb_build_object('bucket', _bucket));
   END IF;
+  revision := _change.first_revision;
+END
+$$;
+
+-- delete_key_audited: deletes or purges a key for the console and the CLI. The deletions of applications are not audited.
+--
+-- Arguments: _purges  also remove its history; the others as in change_key_at_revision().
+-- Returns:   as change_key_at_revision().
+-- Errors:    as change_key_at_revision().
+-- Tables:    as change_key_at_revision() and audit().
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_key_audited(
+  _bucket text, _key text, _purges boolean, _expected bigint, _version bigint, OUT revision bigint)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
+  revision := change_key_at_revision(_bucket, _key, '', CASE WHEN _purges THEN kv_operation('purge') ELSE kv_operation('delete') END,
+                                     _expected, _version);
+  PERFORM audit(CASE WHEN _purges THEN 'purge_key' ELSE 'delete_key' END, 'bucket', _bucket,
+                jsonb_build_object('key', left(_key, 1000), 'revision', revision));
 END
 $$;
 
@@ -229,6 +264,23 @@ BEGIN
              AND v.name > coalesce(_after, '') AND starts_with(v.name, coalesce(_prefix, ''))
            ORDER BY v.name
            LIMIT _limit + 1) o;
+END
+$$;
+
+-- delete_object_audited: deletes an object for the console and the CLI. The deletions of applications are not audited.
+--
+-- Errors:    as delete_object().
+-- Tables:    as delete_object() and audit().
+CREATE OR REPLACE FUNCTION pgcursus_internal.delete_object_audited(_store text, _name text)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+BEGIN
+  PERFORM delete_object(_store, _name);
+  PERFORM audit('delete_object', 'store', _store, jsonb_build_object('object', _name));
 END
 $$;
 
