@@ -631,6 +631,20 @@ def test_the_audit_log_tells_opposite_changes_apart(browser, site):
     browser.see("shared: allow User:intern read", "shared: deny User:intern write")
 
 
+def test_the_audit_log_shows_the_principal_and_whole_words_on_a_phone(browser, site):
+    site.sql("SELECT pgcursus.create_object_store('backups')")
+    [[operation, principal]] = site.sql(
+        "SELECT operation, principal FROM pgcursus.audit_log WHERE object_name = 'backups'"
+    )
+    site.open("audit")
+    browser.resize(340, 760)
+    browser.see(operation)
+    assert any(operation in row and principal in row for row in browser.texts("tbody tr"))
+    assert browser.run(
+        "return [...document.querySelectorAll('summary strong')].every((n) => n.getClientRects().length == 1)"
+    )
+
+
 def test_the_audit_log_pages_and_keeps_its_filters_in_the_address(browser, site):
     site.sql("""SELECT pgcursus.set_client_quota('u' || n, '', '{"max_topics": 1}') FROM generate_series(1, 60) n""")
     site.open("audit")

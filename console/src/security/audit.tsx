@@ -83,7 +83,7 @@ const columns: Column<AuditEvent>[] = [
       </time>
     ),
   },
-  { title: 'Principal', kind: 'name optional', cell: (event) => event.principal ?? muted('none') },
+  { title: 'Principal', kind: 'name', cell: (event) => event.principal ?? muted('none') },
   { title: 'Event', kind: 'event', cell: describe },
   {
     title: 'Client',
