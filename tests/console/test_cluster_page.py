@@ -255,6 +255,17 @@ def test_diagnostics_explain_a_locked_partition(browser, start_broker, database)
     assert sql(database, "SELECT end_offset FROM pgcursus.partitions") == [["1"]]
 
 
+def test_diagnostics_count_an_idle_group_once(browser, start_broker, make_cluster):
+    cluster = make_cluster(movable_clock=True)
+    dsn = cluster.create_database()
+    sql(dsn, f"SELECT pgcursus.create_topic('orders', 1); SELECT pgcursus.consume('idle', 'orders', 0); {PUBLISH}")
+    cluster.clock.advance(1200)
+    browser.open(start_broker(dsn), "diagnostics")
+    browser.see("no active consumer: idle on topic orders")
+    assert browser.text().count("idle on topic orders") == 1
+    assert sql(dsn, "SELECT lag FROM pgcursus.group_lag") == [["1"]]
+
+
 def test_diagnostics_give_no_all_clear_for_sessions_that_they_cannot_see(browser, make_cluster, start_broker):
     dsn = make_cluster().create_database()
     broker = start_broker(dsn)

@@ -110,14 +110,14 @@ static bool outbox_is_delayed(struct situation *at) {
   return seconds > 60;
 }
 
-/* Lists the groups and topics whose oldest unconsumed record is at least `seconds` old. Without a
- * committed offset, a consumer may well be at the end, so such a partition counts only if the group
- * has none. */
-static bool find_waiting_groups(struct situation *at, double seconds, bool is_only_unattended) {
+/* Lists the groups and topics whose oldest unconsumed record is at least `seconds` old: either
+ * those without an active consumer or the others, so that no group is reported twice. An active
+ * consumer without a committed offset may well be at the end, so that partition does not count. */
+static bool find_waiting_groups(struct situation *at, double seconds, bool is_unattended) {
   double longest = 0;
   for (size_t i = 0; at->stats && i < at->stats->group_count; i++) {
     const struct stats_group *row = &at->stats->groups[i], *next = row + 1;
-    if (is_only_unattended ? row->is_unattended : !row->is_lag_uncertain)
+    if (row->is_unattended == is_unattended && (is_unattended || !row->is_lag_uncertain))
       longest = fmax(longest, row->waits_seconds);
     if (i + 1 < at->stats->group_count && strcmp(row->group, next->group) == 0 &&
         strcmp(row->topic, next->topic) == 0) {
@@ -337,7 +337,7 @@ static const struct {
     {"no_consumers", group_is_unattended, SEVERITY_WARNING,
      "Groups with waiting records and no active consumer: {}.",
      "Start the consumers or workers, resume a paused queue, or delete an abandoned group."},
-    /* Check group_lag (warning): A group's committed offsets are ten minutes behind. */
+    /* Check group_lag (warning): An active group's committed offsets are ten minutes behind. */
     {"group_lag", group_is_behind, SEVERITY_WARNING, "Lagging groups: {}.",
      "Check that their consumers are running. Add consumers, up to one per partition, or speed "
      "them "

@@ -11,7 +11,6 @@ pytestmark = pytest.mark.slow
 
 # The objects that each check must name.
 CULPRITS = {
-    "group_lag": [crowd.GROUP, crowd.QUEUE],
     "no_consumers": [crowd.GROUP, crowd.QUEUE],
     "dead_letters": [crowd.QUEUE],
     "upload_lag": [crowd.TIERED_TOPIC],
