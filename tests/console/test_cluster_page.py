@@ -255,6 +255,22 @@ def test_diagnostics_explain_a_locked_partition(browser, start_broker, database)
     assert sql(database, "SELECT end_offset FROM pgcursus.partitions") == [["1"]]
 
 
+def test_diagnostics_show_a_session_that_consumes_for_a_group_that_it_has_created(browser, start_broker, database):
+    broker = start_broker(database)
+    sql(database, f"SELECT pgcursus.create_topic('orders', 1); {PUBLISH}; SELECT pgcursus.consume('old', 'orders', 0)")
+    with SqlSession(dsn_with(database, application_name="shop")) as new, SqlSession(database) as old:
+        old.run("BEGIN; SELECT FROM pgcursus.consume('old', 'orders')")
+        new.run("BEGIN; SELECT FROM pgcursus.consume('new', 'orders')")
+        browser.open(broker, "diagnostics")
+        browser.see("1 partition and 1 new group locked by a SQL session", "a group that it has created")
+        old.run("COMMIT")
+        browser.see_no("1 partition")
+        assert "No partition is locked" not in browser.text()
+        follow_remedy(browser, database)
+        browser.see("No partition is locked by a SQL session")
+    assert sql(database, 'SELECT "group" FROM pgcursus.groups') == [["old"]]
+
+
 def test_diagnostics_count_an_idle_group_once(browser, start_broker, make_cluster):
     cluster = make_cluster(movable_clock=True)
     dsn = cluster.create_database()

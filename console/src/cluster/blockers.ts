@@ -1,6 +1,7 @@
 // The response of GET /blockers, which the menu's badge, the overview and the diagnostics show.
 
 import { createContext } from 'react';
+import { plural } from '../core/format';
 import type { Load } from '../core/loader';
 
 export interface SqlSession {
@@ -14,7 +15,8 @@ export interface SqlSession {
 }
 
 export interface Blockers {
-  holders: (SqlSession & { topic: string; partition: number; group: string | null; waiting: number })[];
+  // Without a topic: the session has created a group, which others cannot see yet.
+  holders: (SqlSession & { topic: string | null; partition: number | null; group: string | null; waiting: number })[];
   waits: (SqlSession & { blocked_by: number[] })[];
   sessions: SqlSession[];
   transactions: {
@@ -35,5 +37,12 @@ export interface Blockers {
 
 export const countBlockers = ({ holders, waits, snapshots }: Blockers): number =>
   holders.length + waits.length + snapshots.length;
+
+export function describeHolders(holders: Blockers['holders']): string {
+  const groups = holders.filter(({ topic }) => topic === null).length;
+  const partitions = holders.length - groups;
+  const locked = [partitions && plural(partitions, 'partition'), groups && plural(groups, 'new group')];
+  return `${locked.filter(Boolean).join(' and ')} locked by a SQL session`;
+}
 
 export const BlockersContext = createContext<Load<Blockers>>({ refresh() {} });

@@ -5,7 +5,7 @@ import { number, plural, secondsSince, span } from '../core/format';
 import { identifier, quote } from '../core/quoting';
 import { CopyButton } from '../parts/messages';
 import { ago, bytes } from '../parts/values';
-import type { Blockers, SqlSession } from './blockers';
+import { type Blockers, type SqlSession, describeHolders } from './blockers';
 
 export interface Check {
   state: 'fine' | 'unknown' | 'mild' | 'serious';
@@ -86,13 +86,15 @@ export const checksOf = (all: Blockers): Check[] => [
     isSerious: true,
     fine: 'No partition is locked by a SQL session',
     unknown: ['Cannot tell whether a SQL session locks a partition', needsStats],
-    title: (count) => `${plural(count, 'partition')} locked by a SQL session`,
+    title: () => describeHolders(all.holders),
     why: 'A transaction that calls publish_now(), append_stream() or consume() holds the partition lock until it ends. Other sessions wait for the lock or skip the partition.',
     covers: all.sees_sessions ? ['partition_locked'] : [],
     show: (row) => (
       <>
         <p>
-          {nameOf(row)} has locked <strong>{`${row.topic} / ${row.partition}`}</strong> for {since(row.since)}
+          {nameOf(row)} has locked{' '}
+          <strong>{row.topic === null ? 'a group that it has created' : `${row.topic} / ${row.partition}`}</strong> for{' '}
+          {since(row.since)}
           {row.group && `, consuming for group ${row.group}`}.
           {row.waiting > 0 && ` ${plural(row.waiting, 'session is', 'sessions are')} waiting.`}
         </p>

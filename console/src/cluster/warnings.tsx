@@ -9,7 +9,7 @@ import { useSession } from '../core/session';
 import { Notice, type Optional, present } from '../parts/layout';
 import { commaSeparated } from '../parts/values';
 import { deadLetterCount } from '../queues/queue_parts';
-import { type Blockers, BlockersContext } from './blockers';
+import { type Blockers, BlockersContext, describeHolders } from './blockers';
 import type { Finding, Overview, Status } from './status';
 
 interface Warning {
@@ -51,7 +51,7 @@ function deadLetterWarning({ queues, total_queues: total }: NonNullable<Overview
 
 function blockerWarnings({ holders, waits, snapshots, sees_sessions: seesSessions }: Blockers): Optional<Warning> {
   const problems = present([
-    holders.length > 0 && `${plural(holders.length, 'partition')} locked by a SQL session`,
+    holders.length > 0 && describeHolders(holders),
     waits.length > 0 && `${plural(waits.length, 'session')} waiting for a lock`,
   ]);
   return [

@@ -96,7 +96,8 @@ $$;
 
 -- show_blockers: reports the current blockers in this database, for the console's diagnostics.
 --
--- Returns:   holders       sessions that hold a partition lock in a transaction older than a second;
+-- Returns:   holders       sessions that hold a partition lock in a transaction older than a second. The topic and the
+--                          partition are NULL for a group that the transaction has created;
 --            transactions  producer transactions open for more than a second, oldest first;
 --            sessions      SQL transactions open for more than ten seconds;
 --            waits         lock waiters and their blockers;
@@ -123,7 +124,7 @@ AS $$
                    'application', h.application, 'address', host(h.address), 'state', h.state, 'since', h.since,
                    'seconds', extract(epoch FROM clock_timestamp() - h.since)::int,
                    'waiting', h.waiting, 'query', left(h.query, 1000)) ORDER BY h.since, h.topic, h.partition), '[]')
-            FROM (SELECT * FROM every_partition_holder p
+            FROM (SELECT * FROM (SELECT * FROM every_partition_holder UNION ALL SELECT * FROM new_group_holders()) p
                    WHERE p.since < clock_timestamp() - interval '1 second'
                    ORDER BY p.since LIMIT 100) h),
          (SELECT coalesce(json_agg(json_build_object(
@@ -170,6 +171,36 @@ AS $$
                    WHERE o.is_old
                    LIMIT 100) h),
          pg_has_role('pg_read_all_stats', 'USAGE')
+$$;
+
+-- new_group_holders (private): lists the sessions that have created a group in an open transaction, in the form of partition_holders.
+--
+-- Tables:    pg_locks, pg_stat_activity (read), and as name_advisory_locks().
+--
+-- Other consumers get nothing from such a group until it is committed. Its row is not visible yet, so its locks have no name.
+CREATE OR REPLACE FUNCTION pgcursus_internal.new_group_holders()
+RETURNS TABLE (topic text, partition int, pid int, "user" name, application text, address inet, state text, since timestamptz,
+               waiting bigint, query text, "group" text)
+LANGUAGE sql VOLATILE
+AS $$
+  WITH locks AS MATERIALIZED (
+    SELECT l.pid, l.granted, l.mode, l.relation, CASE l.objsubid WHEN 1 THEN (l.classid::bigint << 32) | l.objid::bigint END AS key
+      FROM pg_locks l
+     WHERE l.database = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
+  ), held AS MATERIALIZED (
+    SELECT l.pid, l.key
+      FROM locks l
+     WHERE l.key < 0 AND l.granted AND l.mode = 'ExclusiveLock'
+       AND l.pid IN (SELECT w.pid FROM locks w WHERE w.relation = 'pgcursus_internal.group_definitions'::regclass AND w.mode = 'RowExclusiveLock')
+  ), unnamed AS (
+    SELECT h.pid, array_agg(h.key) AS keys
+      FROM held h
+     WHERE h.key NOT IN (SELECT n.key FROM pgcursus_internal.name_advisory_locks(NULL, ARRAY(SELECT k.key FROM held k), NULL) n)
+     GROUP BY h.pid)
+  SELECT NULL::text, NULL::int, a.pid, a.usename, a.application_name, a.client_addr, a.state, a.xact_start,
+         (SELECT count(*) FROM locks w WHERE w.key = ANY (u.keys) AND NOT w.granted), a.query, NULL::text
+    FROM unnamed u
+    JOIN pg_stat_activity a USING (pid)
 $$;
 
 -- sample_advisory_locks (private): lists the advisory locks that may be ours and that no broker holds, for find_lock_holders().
