@@ -1,6 +1,7 @@
 """The overview, the page of brokers and standbys, and the diagnostics."""
 
 import contextlib
+import re
 import threading
 
 import pytest
@@ -280,6 +281,18 @@ def test_diagnostics_count_an_idle_group_once(browser, start_broker, make_cluste
     browser.see("no active consumer: idle on topic orders")
     assert browser.text().count("idle on topic orders") == 1
     assert sql(dsn, "SELECT lag FROM pgcursus.group_lag") == [["1"]]
+
+
+@pytest.mark.parametrize("error_ms", [-3_600_000, 3_600_000])
+def test_diagnostics_do_not_depend_on_the_clock_of_the_browser(browser, start_broker, database, error_ms):
+    broker = start_broker(database)
+    sql(database, "SELECT pgcursus.create_topic('orders', 1)")
+    browser.open(broker, "diagnostics")
+    browser.run("const now = Date.now, error = arguments[0]; Date.now = () => now() + error", error_ms)
+    with SqlSession(database) as holder:
+        holder.run(f"BEGIN; {PUBLISH}")
+        [age] = wait_until(lambda: re.findall(r"orders / 0 for (.*)\.", browser.text()), what="the lock")
+        assert age != "0 seconds" and "hour" not in age
 
 
 def test_diagnostics_give_no_all_clear_for_sessions_that_they_cannot_see(browser, make_cluster, start_broker):

@@ -1,5 +1,6 @@
 // Client for the broker's JSON API, the console's only data source.
 
+import { adjustClock } from './clock';
 import { type Integer, parseJson, writeJson } from './exact_json';
 import { createStore } from './store';
 
@@ -45,6 +46,7 @@ async function request<T>(method: string, path: string, { query, body, signal }:
   let response: Response;
   let text: string;
   try {
+    const sentAt = Date.now();
     response = await fetch(`/api/v1${path}${queryString(query)}`, {
       method,
       signal: AbortSignal.any([AbortSignal.timeout(timeoutMs), ...(signal ? [signal] : [])]),
@@ -53,6 +55,7 @@ async function request<T>(method: string, path: string, { query, body, signal }:
         body: typeof body === 'string' ? body : writeJson(body),
       }),
     });
+    adjustClock(response.headers.get('Date'), sentAt, Date.now());
     text = await response.text();
   } catch {
     if (signal?.aborted) throw new ApiError(0, 'stopped', 'The request was stopped.');

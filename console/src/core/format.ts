@@ -1,5 +1,6 @@
 // Measurements and times as text. Settings are shown exactly, by units.ts.
 
+import { brokerTime } from './clock';
 import type { Integer } from './exact_json';
 
 export type Time = string | number | Date;
@@ -49,7 +50,7 @@ export function span(seconds: number, unitCount = 2): string {
   return shown.map(([count, unit]) => plural(count, unit)).join(' ') || '0 seconds';
 }
 
-export const secondsSince = (time: Time): number => (Date.now() - new Date(time).getTime()) / 1000;
+export const secondsSince = (time: Time): number => (brokerTime() - new Date(time).getTime()) / 1000;
 
 export const day = (time: Time): string => `${new Date(time).getDate()} ${new Date(time).toDateString().slice(4, 7)}`;
 export const clock = (time: Time): string => new Date(time).toTimeString().slice(0, 8);
