@@ -129,6 +129,26 @@ def test_another_user_does_not_inherit_the_dialog_of_an_expired_login(browser, s
     assert topics(secure) == []
 
 
+def test_a_login_in_another_tab_changes_the_user_at_once(browser, secure):
+    browser.open(secure)
+    browser.run("const set = setTimeout; window.setTimeout = (run, ms, ...rest) => ms < 5000 && set(run, ms, ...rest)")
+    browser.log_in("ann", "secret")  # from now on, this tab does not poll its session
+    browser.see("ann")
+    browser.disturb("refuse", r"^GET /api/v1/(?!session)")  # nor does another request tell it of the logout
+    first = browser.driver.current_window_handle
+    browser.driver.switch_to.new_window("window")
+    try:
+        browser.open(secure)
+        browser.click("Log out")
+        browser.log_in("bob", "secret")
+        browser.see("bob")
+    finally:
+        browser.driver.close()
+        browser.driver.switch_to.window(first)
+    wait_until(lambda: browser.texts("#current-user") == ["bob"], what="the new user")
+    assert logins(secure) == ["bob"]
+
+
 def test_a_failed_logout_says_so_and_can_be_repeated_on_a_phone(browser, secure):
     browser.resize(400, 760)
     browser.open(secure)

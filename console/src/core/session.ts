@@ -1,6 +1,7 @@
 // Who is logged in, and what the broker lets that user do.
 
-import { createContext, useContext } from 'react';
+import { createContext, useContext, useEffect } from 'react';
+import { missingLogins } from './api';
 import { type Load, useApi } from './loader';
 
 export interface Session {
@@ -8,6 +9,24 @@ export interface Session {
   principal: string | null;
   broker: string;
   version?: string;
+}
+
+const otherTabs = new BroadcastChannel('session');
+
+// All tabs share the login's cookie, so a tab that finds another user tells the others to look again.
+export function useLogin(): Load<Session> {
+  const load = useApi<Session>('/session', {}, 30);
+  const { refresh } = load;
+  const principal = load.data?.principal;
+  useEffect(() => missingLogins.subscribe(refresh), [refresh]);
+  useEffect(() => {
+    otherTabs.addEventListener('message', refresh);
+    return () => otherTabs.removeEventListener('message', refresh);
+  }, [refresh]);
+  useEffect(() => {
+    if (principal !== undefined) otherTabs.postMessage(null);
+  }, [principal]);
+  return load;
 }
 
 // The names of broker/auth/operations.c. docs/reference/api.md lists those of each route.

@@ -1,11 +1,11 @@
 // The frame around the pages: the login, the menu, the open dialog and the messages.
 
-import { Component, type ReactNode, useEffect, useState } from 'react';
+import { Component, type ReactNode, useState } from 'react';
 import { type Blockers, BlockersContext, countBlockers } from '../cluster/blockers';
-import { hasCode, missingLogins } from '../core/api';
+import { hasCode } from '../core/api';
 import { useApi } from '../core/loader';
 import { place } from '../core/router';
-import { type Session, SessionContext, useRights } from '../core/session';
+import { type Session, SessionContext, useLogin, useRights } from '../core/session';
 import { useStore } from '../core/store';
 import { DialogHost } from '../parts/dialog';
 import { Empty, Head } from '../parts/layout';
@@ -57,8 +57,7 @@ function Console({ session }: { session: Session }): ReactNode {
 }
 
 export function App(): ReactNode {
-  const load = useApi<Session>('/session', {}, 30);
-  useEffect(() => missingLogins.subscribe(load.refresh), [load.refresh]);
+  const load = useLogin();
   const needsLogin = load.data?.login_required && !load.data.principal;
   // The page and its dialog stay while an expired login is renewed.
   const [session, setSession] = useState<Session>();
