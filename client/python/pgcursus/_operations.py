@@ -9,6 +9,7 @@ import dataclasses
 import enum
 import json
 import re
+import time
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta, timezone
 from typing import Any
@@ -66,10 +67,10 @@ def time_of(epoch: float | str | None) -> datetime | None:
     if epoch is None:
         return None
     try:
-        time = datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(seconds=float(epoch))
+        moment = datetime(1970, 1, 1, tzinfo=timezone.utc) + timedelta(seconds=float(epoch))
     except OverflowError:
         return None
-    return time if datetime.min.year < time.year < datetime.max.year else None
+    return moment if datetime.min.year < moment.year < datetime.max.year else None
 
 
 # ---- queues ------------------------------------------------------------------------------------------
@@ -162,6 +163,9 @@ JOB = f"SELECT {JOB_COLUMNS} FROM pgcursus.describe_job(%s, %s, %s) j WHERE j.st
 PAGE = f"""
     SELECT ARRAY(SELECT job FROM (SELECT {JOB_COLUMNS} FROM unnest(p.jobs) j) job) AS jobs, p.next_page
       FROM pgcursus.list_jobs(%s, %s, state => %s, event_type => %s, max_jobs => %s, page => %s) p"""
+PAGE_OF_IDS = """
+    SELECT ARRAY(SELECT j.id FROM unnest(p.jobs) j WHERE j.id IS NOT NULL) AS ids, p.next_page
+      FROM pgcursus.list_jobs(%s, %s, state => %s, event_type => %s, max_jobs => %s, page => %s) p"""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -208,6 +212,12 @@ class Page:
     next_page: str | None
 
 
+@dataclasses.dataclass(frozen=True)
+class Selection:
+    ids: list[int]
+    next_page: str | None  # where further jobs may follow
+
+
 def text_or_bytes(value: bytes) -> str | bytes:
     if b"\0" in value:
         return value
@@ -242,6 +252,21 @@ def read_pages(
         start = page.next_page
 
 
+def read_selection(
+    db: Database, queue: Subscription, wanted: JobFilter, limit: int, seconds: float, start: str | None = None
+) -> Selection:
+    """The jobs that match now, up to `limit` of them. The search ends with the first page after `seconds`."""
+    deadline = time.monotonic() + seconds
+    ids: dict[int, None] = {}  # a job that moves between two pages can be in both
+    while True:
+        size = min(limit - len(ids), MAX_PAGE_SIZE)
+        [row] = select(db, PAGE_OF_IDS, queue.group, queue.topic, wanted.state, wanted.task, size, start)
+        ids |= dict.fromkeys(row["ids"])
+        start = row["next_page"]
+        if start is None or len(ids) >= limit or time.monotonic() >= deadline:
+            return Selection(list(ids), start)
+
+
 # ---- changing jobs -----------------------------------------------------------------------------------
 
 
@@ -253,6 +278,11 @@ class Action(enum.Enum):
 
 PARTICIPLES = {Action.RETRY: "retried", Action.CANCEL: "cancelled", Action.DISCARD: "discarded"}
 CHANGE_SELECTED = "SELECT changed, skipped FROM pgcursus.change_jobs(%s, %s, %s, ids => %s::bigint[])"
+# Unlike change_jobs(), cancel_job() also confirms an earlier cancellation.
+CHANGE_ONE = {
+    action: f"SELECT changed > 0 FROM pgcursus.change_jobs(%s, %s, '{action.value}', ids => ARRAY[%s::bigint])"
+    for action in (Action.RETRY, Action.DISCARD)
+} | {Action.CANCEL: "SELECT pgcursus.cancel_job(%s, %s, %s::bigint)"}
 CHANGE_MATCHING = """
     SELECT changed, skipped, next_page
       FROM pgcursus.change_jobs(%s, %s, %s, state => %s, event_type => %s, all_jobs => %s, page => %s)"""
@@ -273,13 +303,13 @@ class Progress:
 
 
 def change_job(db: Database, queue: Subscription, action: Action, id: int) -> bool:
-    [(changed, _)] = query(db, CHANGE_SELECTED, queue.group, queue.topic, action.value, [id])
-    return bool(changed)
+    [(is_done,)] = query(db, CHANGE_ONE[action], queue.group, queue.topic, id)
+    return bool(is_done)
 
 
 async def change_job_async(db: AsyncDatabase, queue: Subscription, action: Action, id: int) -> bool:
-    [(changed, _)] = await query_async(db, CHANGE_SELECTED, queue.group, queue.topic, action.value, [id])
-    return bool(changed)
+    [(is_done,)] = await query_async(db, CHANGE_ONE[action], queue.group, queue.topic, id)
+    return bool(is_done)
 
 
 def change_batch(db: Database, queue: Subscription, action: Action, ids: list[int]) -> Progress:
@@ -288,7 +318,7 @@ def change_batch(db: Database, queue: Subscription, action: Action, ids: list[in
 
 
 def change_selected(db: Database, queue: Subscription, action: Action, ids: Sequence[int]) -> Iterator[Progress]:
-    """Changes the jobs with these IDs, and yields after each statement."""
+    """Changes the jobs with these IDs in ascending order, and yields after each JOBS_PER_TRANSACTION of them."""
     distinct = sorted(set(ids))
     for first in range(0, len(distinct), JOBS_PER_TRANSACTION):
         end = first + JOBS_PER_TRANSACTION

@@ -13,6 +13,7 @@ import subprocess
 import threading
 import urllib.parse
 import urllib.request
+import uuid
 
 import psycopg
 import pytest
@@ -78,6 +79,7 @@ def test_the_package_has_the_schema_and_its_other_data_files(project):
     assert (package / "schema.sql").read_text() == (BUILD / "pgcursus.sql").read_text()
     assert (package / "py.typed").exists()
     assert (package / "django/static/pgcursus/admin.css").exists()
+    assert (package / "django/static/pgcursus/admin.js").exists()
 
 
 def write_files_of(document, project):
@@ -112,7 +114,7 @@ def test_the_three_commands_of_the_readme_lead_to_the_first_job(project, sdist, 
 
 def test_the_guide_quotes_the_examples():
     quoted = re.findall(r"(?ms)\]\(\.\./\.\./(examples/\S+)\):\n\n```\w+\n(.*?)^```", GUIDE.read_text())
-    assert len(quoted) >= 4
+    assert len(quoted) >= 2
     for path, code in quoted:
         assert code in (ROOT / path).read_text(), path
 
@@ -526,9 +528,48 @@ def test_a_project_needs_neither_the_admin_nor_users(shop):
     assert "usage:" in shop.run("manage.py", "pgcursus_queue", "retry", status=2)
 
 
+def test_the_guide_works_in_a_new_django_project(project, empty_database):
+    section = GUIDE.read_text().partition("## Background tasks in Django")[2].partition("\n## ")[0]
+    commands = [shlex.split(line) for line in re.findall(r"(?m)^    (\S.*)", section)]
+    settings, tasks, views = re.findall(r"(?ms)^```python\n(.*?)^```", section)
+    database = f"guide_{uuid.uuid4().hex[:8]}"
+    project.connect_to(empty_database)
+    del project.environment["PGDATABASE"], project.environment["DATABASE_URL"]
+
+    def run(*start):
+        [command] = [words for words in commands if words[: len(start)] == list(start)]
+        return project.run(*(["-m", "django"] if command[0] == "django-admin" else []), *command[1:])
+
+    run("django-admin", "startproject")
+    run("python", "manage.py", "startapp")
+    assert ["createdb", "shop"] in commands and '"NAME": "shop"' in settings
+    sql(empty_database, f"CREATE DATABASE {database}")
+    try:
+        project.append("mysite/settings.py", settings.replace('"NAME": "shop"', f'"NAME": "{database}"'))
+        project.append("shop/tasks.py", tasks)
+        (project.directory / "shop/views.py").write_text(views)
+        assert "WARNING" not in run("python", "manage.py", "migrate")
+        sign_up = """if True:
+            from django.contrib.auth.models import User
+            from django.test import Client, RequestFactory
+            from shop.views import sign_up
+            sign_up(RequestFactory().post("/", {"name": "ann", "email": "ann@example.com"}))
+            client = Client(SERVER_NAME="localhost")
+            client.force_login(User.objects.create_superuser("root"))
+            print(client.get("/admin/pgcursus/queue/default/?state=scheduled").text)"""
+        assert "shop.tasks.send_welcome" in project.run("manage.py", "shell", "-c", sign_up)
+        sql(
+            dsn_with(empty_database, dbname=database), "UPDATE pgcursus_internal.delayed_records SET deliver_at = now()"
+        )
+        assert "Hello, ann!" in project.run("manage.py", "pgcursus_worker", "--until-empty")
+        assert "FAILED AT" in run("python", "manage.py", "pgcursus_queue")
+    finally:
+        sql(empty_database, f"DROP DATABASE {database} WITH (FORCE)")
+
+
 def test_a_project_on_sqlite_can_migrate_and_run_its_tests(shop):
     shop.append("settings.py", 'DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "db"}}\n')
-    shop.run("manage.py", "migrate")
+    assert "pgcursus.W001" in shop.run("manage.py", "migrate")
     enqueue = ["manage.py", "shell", "-c", "from shop.tasks import echo; echo.enqueue('a')"]
     for command in enqueue, ["manage.py", "pgcursus_worker"]:
         assert 'jobs need PostgreSQL, but database "default" uses sqlite' in shop.run(*command, status=1)

@@ -110,7 +110,7 @@ def test_the_status_follows_a_job(db, run_jobs):
 @pytest.mark.parametrize("delay", [None, 3600])
 def test_a_cancelled_job_does_not_run(db, run_jobs, delay):
     cancelled, kept = [send.using(delay=delay).enqueue(db, "ann") for _ in range(2)]
-    assert cancelled.cancel(db)
+    assert cancelled.cancel(db) and cancelled.cancel(db)
     assert [job.id for job in run_jobs(after=3600)] == [kept.id]
     assert cancelled.status(db).state == "cancelled" and not kept.cancel(db)
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from asgiref.sync import ThreadSensitiveContext, iscoroutinefunction, sync_to_async
 from django import tasks
+from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db import close_old_connections, connection, connections, reset_queries
 from django.tasks import base, exceptions, signals
@@ -45,6 +46,14 @@ class Backend(BaseTaskBackend):
             if isinstance(options.get(hook), str):
                 options[hook] = _lazy_hook(options[hook])
         self._job_queues = {name: _DjangoQueue(alias, name, **options) for name in names}
+
+    def check(self, **kwargs: Any) -> list[checks.CheckMessage]:
+        """A warning only, because the tests of a project may use SQLite."""
+        if connection.vendor == "postgresql":
+            return []
+        problem = f'jobs need PostgreSQL, but database "{connection.alias}" uses {connection.vendor}'
+        hint = 'Set its ENGINE in DATABASES to "django.db.backends.postgresql".'
+        return [checks.Warning(problem, hint=hint, id="pgcursus.W001")]
 
     def _as_task(self, task: Any) -> Task[..., Any]:
         self.validate_task(task)

@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 
 import pytest
 from django.contrib.admin.models import LogEntry
@@ -53,10 +54,11 @@ def test_viewing_and_acting_need_their_permissions():
     for url in OVERVIEW, JOBS, f"{JOBS}job/?id={id}", JOBS + "history/":
         assert [client.get(url).status_code for client in (Client(), outsider, viewer)] == [302, 403, 200]
         assert b'name="apply' not in viewer.get(url).content
-    form = {"apply": "retry", "state": "dead", "id": id}
+    form = {"apply": "retry", "id": id}
     for client in outsider, viewer, staff("change_queue", enforce_csrf_checks=True):
         assert client.post(APPLY, form).status_code == 403
-    assert operator.get(APPLY, form).status_code == 405
+        assert client.post(JOBS + "pause/", {"paused": "yes"}).status_code == 403
+    assert operator.get(APPLY, form).url == JOBS + "?state=dead"
     assert states([id]) == ["dead"]
     operator.post(APPLY, form)
     assert states([id]) == ["waiting"]
@@ -68,20 +70,20 @@ def test_only_the_queues_of_the_project_are_reachable():
     pgcursus.Queue("payroll").create(connection)
     client = staff("change_queue")
     assert b"payroll" not in client.get(OVERVIEW).content
-    for page in "", "job/?id=1", "apply/":
+    for page in "", "job/?id=1", "apply/", "pause/":
         assert client.post(f"{OVERVIEW}payroll/{page}").status_code == 404
 
 
 def test_every_page_escapes_the_text_of_a_job():
     [id] = dead(HOSTILE)
     client = staff("change_queue")
-    form = {"apply_to_all": "discard", "task": HOSTILE}
+    form = {"apply_to_all": "discard", "id": id}
     for response in (
         client.get(JOBS, {"task": HOSTILE}),
         client.get(JOBS + "job/", {"id": id}),
         client.get(JOBS + "job/", {"id": HOSTILE}, follow=True),
-        client.post(APPLY, form),
-        client.post(APPLY, form | {"confirmed": "yes"}, follow=True),
+        client.post(APPLY, form, query_params={"task": HOSTILE}),
+        client.post(APPLY, form | {"confirmed": "yes"}, query_params={"task": HOSTILE}, follow=True),
         client.get(JOBS + "history/"),
     ):
         assert b"&lt;script&gt;alert" in response.content and b"<script>alert" not in response.content
@@ -90,23 +92,44 @@ def test_every_page_escapes_the_text_of_a_job():
 def test_an_empty_or_unconfirmed_selection_changes_nothing():
     ids = dead()
     client = staff("change_queue")
-    for form in {"apply": "discard", "confirmed": "yes"}, {"apply": "discard", "id": ids}, {"apply_to_all": "retry"}:
+    empty = [{name: "discard", "confirmed": "yes"} for name in ("apply", "apply_to_all")]
+    for form in *empty, {"apply": "discard", "id": ids}, {"apply_to_all": "retry"}:
         assert client.post(APPLY, form, follow=True).status_code == 200
     assert states(ids) == ["dead"]
 
 
-def test_a_long_action_continues_in_further_requests(monkeypatch):
+def test_a_long_action_continues_in_further_requests_that_each_show_their_count(monkeypatch):
+    batch = _operations.JOBS_PER_TRANSACTION
     monkeypatch.setattr(admin, "_CHANGE_SECONDS", 0)
-    ids = enqueue("other") + enqueue(count=_operations.JOBS_PER_TRANSACTION + 1)
+    monkeypatch.setattr(admin, "_MAX_SELECTED_JOBS", batch + 1)
+    ids = enqueue("other") + enqueue(count=batch + 3)
     client = staff("change_queue")
-    form = {"apply_to_all": "cancel", "state": "waiting", "task": "send", "confirmed": "yes"}
-    start = client.post(APPLY, form).context["change"].start
-    assert states([ids[0], ids[1], ids[-1]]) == ["waiting", "cancelled", "waiting"]
-    assert client.post(APPLY, form | {"start": start}).status_code == 302
+    url = APPLY + "?state=waiting&task=send"
+    response = client.post(url, {"apply_to_all": "cancel"})
+    for shown, waiting in (batch + 1, batch + 4), (1, 4), (2, 3):
+        assert (len(response.context["change"].ids), states(ids).count("waiting")) == (shown, waiting)
+        fields = re.findall(r'type="hidden" name="(\w+)" value="(.*?)"', response.text)
+        response = client.post(url, dict(fields) | {"confirmed": "yes"})
+    assert response.status_code == 302
     assert states(ids) == ["waiting"] + ["cancelled"] * (len(ids) - 1)
 
 
-def test_the_pages_of_jobs_read_no_more_rows_in_a_larger_backlog(settings):
+@pytest.mark.parametrize(
+    "stored, shown",
+    [
+        (r'["\u00e9\ud83c\udf89"]', '["é🎉"]'),
+        (r'["\u0022\u005c\u0000\u202e\ud83c \\u00e9"]', r'["\u0022\u005c\u0000\u202e\ud83c \\u00e9"]'),
+        (r"C:\u00e9", r"C:\u00e9"),
+        ('["' + r"\u00e9" * 50 + '"]', '["' + "é" * 42 + "…"),
+    ],
+)
+def test_only_harmless_escapes_of_json_are_decoded(stored, shown):
+    query(connection, "SELECT pgcursus.publish('default', payload => %s::text)", stored)
+    assert staff("view_queue").get(JOBS, {"state": "waiting"}).context["jobs"][0]["payload"] == shown
+
+
+def test_the_pages_of_jobs_read_no_more_rows_in_a_larger_backlog(settings, monkeypatch):
+    monkeypatch.setattr(admin, "_MAX_COUNTED_JOBS", 1000)
     settings.USE_THOUSAND_SEPARATOR = True
     client = staff("view_queue")
     counter = """SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_xact_user_tables
@@ -114,7 +137,8 @@ def test_the_pages_of_jobs_read_no_more_rows_in_a_larger_backlog(settings):
 
     def rows_read(id):
         [(before,)] = query(connection, counter)
-        assert len(client.get(JOBS, {"state": "waiting"}).context["jobs"]) == 100
+        page = client.get(JOBS, {"state": "waiting"}).context
+        assert (len(page["jobs"]), page["total"]) == (100, "At least 1,000 waiting jobs")
         assert client.get(JOBS).context["jobs"] == []
         assert client.get(JOBS + "job/", {"id": id}).status_code == 200
         return query(connection, counter)[0][0] - before
@@ -137,7 +161,7 @@ def test_actions_do_not_depend_on_the_default_isolation_level(transactional_db):
     client = staff("change_queue")
     query(connection, "SET default_transaction_isolation = 'repeatable read'")
     try:
-        client.post(APPLY, {"apply": "retry", "state": "dead", "id": first})
+        client.post(APPLY, {"apply": "retry", "id": first})
         call_command("pgcursus_queue", "discard", "default", str(second), stdout=io.StringIO())
     finally:
         query(connection, "RESET default_transaction_isolation")
