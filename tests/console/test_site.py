@@ -2,13 +2,15 @@
 
 import functools
 import http.server
+import re
 import subprocess
 import threading
+import urllib.parse
 
 import pytest
 from selenium.webdriver.common.by import By
 
-from harness import ROOT, wait_until
+from harness import ROOT, sql, wait_until
 
 pytestmark = pytest.mark.slow
 
@@ -55,8 +57,39 @@ SEARCHES = {
     "deleting topics": "guides/topics",
     "are messages ordered": "concepts",
     "kuberne": "operations/installing",
+    # Questions and punctuation.
+    "How do I use it with Django?": "guides/python",
+    "How do I retry a failed job?": "guides/queues",
+    "How do I run a task every night?": "guides/queues",
+    "How do I run it in Docker?": "operations/installing",
+    "How long are messages kept?": "guides/topics",
+    "How do I set a password?": "operations/security",
+    "Why is my job not running?": "operations/runbook",
+    "Can I use it on Amazon RDS?": "operations/installing",
+    "How do I back up my data?": "operations/backup",
+    "How do I connect a Kafka client?": "guides/kafka",
+    "Why doesn't my consumer receive anything?": "operations/runbook",
+    "What's a dead letter?": "guides/queues",
+    "Django?": "guides/python",
+    "docker": "operations/installing",
+    "--listen": "operations/installing",
 }
-PAGES_WITH_DIAGRAMS = "concepts", "guides/sql", "guides/queues", "operations/high-availability"
+PAGES_WITH_DIAGRAMS = [
+    str(path.relative_to(ROOT / "docs").with_suffix(""))
+    for path in sorted((ROOT / "docs").rglob("*.md"))
+    if "```mermaid" in path.read_text()
+]
+# For each diagram: its scale, and the brightness of its arrows and of the texts of its messages, from 0 to 255.
+MEASURE_DIAGRAMS = """
+const brightness = (colour) => colour.match(/[\\d.]+/g).slice(0, 3).reduce((sum, part) => sum + part / 3, 0);
+const all = (picture, selector, property) =>
+  [...picture.querySelectorAll(selector)].map((node) => brightness(getComputedStyle(node)[property]));
+return [...document.querySelectorAll('.diagram > svg')].map((picture) => ({
+  scale: picture.getBoundingClientRect().width / picture.viewBox.baseVal.width,
+  lines: [...all(picture, '.edgePaths path:not(.marker), .messageLine0, .messageLine1', 'stroke'),
+          ...all(picture, '.messageText', 'fill')],
+}));
+"""
 
 
 class QuietHandler(http.server.SimpleHTTPRequestHandler):
@@ -77,7 +110,7 @@ def site():
 
 @pytest.mark.parametrize("words", SEARCHES)
 def test_the_search_has_the_right_page_among_its_first_two(browser, site, words):
-    browser.driver.get(f"{site}?q={words}")
+    browser.driver.get(f"{site}?q={urllib.parse.quote(words)}")
     first_link_of_each_page = ".md-search-result__item > a:first-child"
     links = wait_until(lambda: browser.driver.find_elements(By.CSS_SELECTOR, first_link_of_each_page), what="results")
     pages = [link.get_attribute("href").removeprefix(site).split("/?")[0] for link in links]
@@ -97,8 +130,40 @@ def test_a_picture_is_shown(browser, site):
 
 
 @pytest.mark.parametrize("page", PAGES_WITH_DIAGRAMS)
-def test_a_diagram_is_drawn(browser, site, page):
-    """The theme replaces the source with a `div` only if Mermaid can draw it."""
+def test_a_diagram_is_readable_on_a_phone_in_both_palettes(browser, site, page):
+    count = (ROOT / f"docs/{page}.md").read_text().count("```mermaid")
+
+    def is_readable(is_dark):
+        diagrams = browser.run(MEASURE_DIAGRAMS)
+        return len(diagrams) == count and all(
+            each["scale"] > 0.75 and {line > 128 for line in each["lines"]} == {is_dark} for each in diagrams
+        )
+
+    browser.resize(400, 800, "dark")
     browser.driver.get(f"{site}{page}/")
-    diagrams = wait_until(lambda: browser.driver.find_elements(By.CSS_SELECTOR, "div.mermaid"), what="the diagram")
-    assert diagrams[0].size["height"] > 50
+    wait_until(lambda: is_readable(True), what="light arrows")
+    assert browser.run("return document.documentElement.scrollWidth") <= 400
+    browser.resize(400, 800, "light")
+    wait_until(lambda: is_readable(False), what="dark arrows")
+
+
+def test_the_quickstart_begins_with_the_source_and_has_the_compose_route(browser, site):
+    browser.driver.get(f"{site}quickstart/")
+    blocks = browser.texts("article pre > code")
+    assert blocks[0].startswith("git clone") and any(block.startswith("docker compose up") for block in blocks)
+
+
+def test_copied_sql_runs_without_prompts_and_results(browser, site, database):
+    browser.driver.get(f"{site}guides/sql/")
+    browser.run("addEventListener('copy', () => (window.copied = document.activeElement.value), true)")
+    blocks = browser.driver.find_elements(By.CSS_SELECTOR, "article pre")
+    sessions = [block for block in blocks if block.text.startswith("=> ")]
+    copies = []
+    for block in sessions:
+        browser.run("arguments[0].scrollIntoView({block: 'center'})", block)
+        block.find_element(By.CSS_SELECTOR, "[data-clipboard-target]").click()
+        copies.append(browser.copied())
+    assert len(copies) > 10 and not re.search(r"(?m)^(=> |-+\+|\(\d+ rows?\))", "\n".join(copies))
+    assert all(copy.endswith(";") for copy in copies)
+    sql(database, copies[0])
+    assert sql(database, "SELECT count(*) > 0 FROM pgcursus.topics") == [["t"]]

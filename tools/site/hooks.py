@@ -8,6 +8,7 @@ import os
 import pathlib
 import re
 import subprocess
+from html import escape, unescape
 
 from mkdocs.exceptions import PluginError
 from mkdocs.structure.files import File, InclusionLevel
@@ -15,27 +16,37 @@ from mkdocs.utils import get_relative_url
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
-MERMAID = "assets/mermaid.min.js"
+TOOLS = ROOT / "tools/site"
+DIAGRAM_SCRIPTS = {
+    "assets/mermaid.min.js": ROOT / "build/site-tools/mermaid.min.js",
+    "assets/diagrams.js": TOOLS / "diagrams.js",
+}
 # Code is matched too, so that text in it is not taken for a link.
 CODE_OR_LINK = re.compile(r"(?ms)^ *```.*?^ *```|`[^`\n]*`|\]\((?P<path>[\w.][\w./-]*)(?=[#)])")
 # The README's sections that the home page shows after its introduction.
 HOME_SECTIONS = ["Records and jobs in your transactions"]
 # Factors for the search rank, by the start of a page's path. Most searches are for a task, which a guide describes.
-SEARCH_WEIGHTS = {"README.md": 0.1, "glossary.md": 0.3, "reference/": 0.3, "internals/": 0.1, "repository/": 0.05}
-# Converts a word of a search to Lunr's syntax (https://lunrjs.com/guides/searching.html). The last word may be unfinished.
-SEARCH_TERMS = r"""(word, index, words) => {
-  if (/^[+-]|[~^]\d+$/.test(word)) return word;
-  if (/^messages?$/i.test(word)) return "message^10 record^10";
-  return index === words.length - 1 ? `${word}^20 ${word}*` : `${word}^20`;
-}"""
+SEARCH_WEIGHTS = {
+    "operations/installing.md": 1.2,
+    "operations/threat-model.md": 0.5,
+    "testing.md": 0.5,
+    "README.md": 0.1,
+    "glossary.md": 0.3,
+    "reference/": 0.3,
+    "internals/": 0.1,
+    "repository/": 0.05,
+}
 # Replacements in the theme's search script, which has no settings for these.
 SEARCH_REPAIRS = {
     # Lunr merges the nodes of its word index that have the same key. A key joins letters and node numbers without a separator, so
     # different nodes can collide, and some searches then find nothing (https://github.com/olivernn/lunr.js/issues/503).
     "e=e+s+o.id}": 'e=e+s+o.id+","}',
-    # The theme searches each word as a prefix, which turns off stemming: "ordered" did not find "ordering", and the "a" of
-    # "delete a record" found "availability".
-    r".map(r=>/(^[+-]|[~^]\d+$)/.test(r)?r:`${r}*`)": f".map({SEARCH_TERMS})",
+    # The theme searches each word as a prefix, which turns off stemming, and takes punctuation for operators.
+    "e=ce(e),!e)": "e=toLunrQuery(e),!e)",
+    # Without normalizing by length, a long section that mentions a word outranks a short one about it.
+    "this.b(0)": "this.b(0.3)",
+    # The top of a page outranked the section that has the answer.
+    "g=+!c.parent+": "g=0.3*!c.parent+",
 }
 
 
@@ -102,8 +113,8 @@ def on_files(files, config):
             files.get_file_from_path(site_path(page)).content_string = text
         else:
             files.append(File.generated(config, site_path(page), content=text, inclusion=InclusionLevel.NOT_IN_NAV))
-    files.append(File.generated(config, MERMAID, abs_src_path=str(ROOT / "build/site-tools/mermaid.min.js")))
-    files.append(File.generated(config, "assets/site.css", abs_src_path=f"{ROOT}/tools/site/site.css"))
+    for name, path in (DIAGRAM_SCRIPTS | {"assets/site.css": TOOLS / "site.css"}).items():
+        files.append(File.generated(config, name, abs_src_path=str(path)))
 
 
 def on_page_markdown(markdown, page, **_):
@@ -138,10 +149,39 @@ def with_indented_lists(markdown):
 def on_page_content(html, page, **_):
     # Python-Markdown keeps the backslash of an escaped pipe in a table's code spans.
     html = re.sub(r"<td>.*</td>", lambda cell: cell[0].replace("\\|", "|"), html)
-    # Without this script, the theme would load Mermaid from another host.
-    if 'class="mermaid"' in html:
-        html += f'<script src="{get_relative_url(MERMAID, page.url)}"></script>'
+    html = re.sub(r"(?s)<code>((?:(?!</code>).)*)</code></pre>", with_text_to_copy, html)
+    if 'class="diagram"' in html:
+        html += "".join(f'<script src="{get_relative_url(name, page.url)}"></script>' for name in DIAGRAM_SCRIPTS)
     return html
+
+
+def with_text_to_copy(block: re.Match[str]) -> str:
+    """The theme's copy button prefers the attribute data-copy to a block's text."""
+    commands = commands_of(unescape(re.sub(r"<[^>]*>", "", block[1])))
+    return f'<code data-copy="{escape(commands)}">{block[1]}</code></pre>' if commands else block[0]
+
+
+def commands_of(session: str) -> str:
+    """The input of a session in psql or a shell, without its prompts and output. Empty for any other text."""
+    commands: list[str] = []
+    prompt = None  # of an incomplete command
+    for line in session.splitlines():
+        if start := re.match(r"=> |\$ ", line):
+            prompt = start[0]
+            commands.append(line.removeprefix(prompt))
+        elif prompt:
+            commands[-1] += "\n" + line.removeprefix(" " * len(prompt))
+        elif not commands:
+            return ""
+        if prompt == "$ " and not commands[-1].endswith("\\") or prompt == "=> " and is_whole_statement(commands[-1]):
+            prompt = None
+    return "\n".join(commands)
+
+
+def is_whole_statement(text: str) -> bool:
+    return (
+        bool(re.search(r"(;|(^| )\\[a-z]+( \S+)*)( +--.*)?$", text.rpartition("\n")[2])) and text.count("$$") % 2 == 0
+    )
 
 
 def on_post_build(config):
@@ -151,4 +191,4 @@ def on_post_build(config):
         if code.count(old) != 1:
             raise PluginError(f"{worker.name} does not contain {old} once: update SEARCH_REPAIRS")
         code = code.replace(old, new)
-    worker.write_text(code)
+    worker.write_text((TOOLS / "query.js").read_text() + code)

@@ -9,7 +9,7 @@ extra_css: [assets/site.css]
 plugins:
   - search:
       pipeline: [stemmer, stopWordFilter, trimmer]
-      separator: '[\s\-,:!=\[\]()"/]+'
+      separator: '[\s\-,:!?=\[\]()"/]+'
       # With the default of 1000, one common word in a heading outranks a section that has all the words.
       fields:
         title: {boost: 4}
@@ -46,7 +46,7 @@ markdown_extensions:
   - pymdownx.superfences:
       custom_fences:
         - name: mermaid
-          class: mermaid
+          class: diagram # drawn by diagrams.js
           format: !!python/name:pymdownx.superfences.fence_code_format
   - toc:
       permalink: true
