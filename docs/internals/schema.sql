@@ -125,6 +125,9 @@ CREATE TABLE acl_entries (
   operation text NOT NULL,
   -- Permission type.
   permission text NOT NULL,
+  -- Created by 0.6.0 or earlier. It also closes the resource to the user that it names, and gives an administrator
+  -- nothing.
+  is_legacy boolean NOT NULL DEFAULT false,
   CONSTRAINT acl_entries_pkey PRIMARY KEY (resource_type, resource_name, pattern_type, principal, host, operation, permission),
   CONSTRAINT acl_entries_host_check CHECK (octet_length(host) >= 1 AND octet_length(host) <= 100),
   CONSTRAINT acl_entries_operation_check CHECK (operation = ANY (ARRAY['all'::text, 'read'::text, 'write'::text, 'create'::text, 'delete'::text, 'alter'::text, 'describe'::text, 'cluster_action'::text, 'describe_configs'::text, 'alter_configs'::text, 'idempotent_write'::text, 'create_tokens'::text, 'describe_tokens'::text])),
@@ -1238,6 +1241,9 @@ CREATE TABLE lost_offsets (
   next_offset bigint NOT NULL,
   -- When it was removed.
   lost_at timestamp with time zone NOT NULL DEFAULT clock_timestamp(),
+  -- For a queue, the log end offset when it lost its jobs. NULL for another group, and after a deletion by 0.6.0
+  -- or earlier.
+  end_offset bigint,
   CONSTRAINT lost_offsets_pkey PRIMARY KEY (log_id, partition, group_name)
 );
 CREATE INDEX lost_offsets_group ON lost_offsets (group_name, log_id);
@@ -2129,8 +2135,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_96 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_96)
+  version_98 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_98)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2933,7 +2939,7 @@ CREATE INDEX unnotified_writes_xid ON unnotified_writes (xid);
 CREATE TABLE users (
   -- User name.
   principal text COLLATE "C" NOT NULL,
-  -- Coarse permissions; see also acl_entries. A user with none is restricted to what ACLs allow.
+  -- Coarse permissions; see also acl_entries.
   permissions text[] NOT NULL,
   -- The credential for SCRAM-SHA-256, which also verifies plaintext passwords.
   scram_sha256 scram_credential,
@@ -2943,7 +2949,10 @@ CREATE TABLE users (
   changed_at timestamp with time zone NOT NULL DEFAULT now(),
   -- Tells the user from an earlier one of the same name. It is random, so that a restore cannot cause its reuse.
   user_id uuid NOT NULL DEFAULT gen_random_uuid(),
+  -- acl: allow entries need no permission. permissions: they count only within the permissions.
+  kind text NOT NULL,
   CONSTRAINT users_pkey PRIMARY KEY (principal),
+  CONSTRAINT kind_is_known CHECK (kind = ANY (ARRAY['acl'::text, 'permissions'::text])),
   CONSTRAINT permissions_are_known CHECK (permissions <@ '{admin,topic.read,topic.write,group,transaction,*}'::text[]),
   CONSTRAINT principal_is_valid CHECK (octet_length(principal) >= 1 AND octet_length(principal) <= 249 AND principal !~ '[[:cntrl:]]'::text AND principal <> '*'::text),
   CONSTRAINT user_has_a_credential CHECK (num_nonnulls(scram_sha256, scram_sha512) > 0),
@@ -3209,7 +3218,9 @@ CREATE TYPE group_figures AS (
   -- dead_letters is a lower bound.
   has_more_dead_letters boolean,
   -- Since when the oldest available job is waiting.
-  oldest_waiting_at timestamp with time zone
+  oldest_waiting_at timestamp with time zone,
+  -- The part of lag that is in partitions without a committed offset.
+  uncertain_lag bigint
 );
 
 -- The result of one step of a housekeeping task. The columns that the task's function lacks are NULL.
@@ -3365,10 +3376,13 @@ CREATE TYPE pgcursus.offset_reset AS (
   earliest_offset bigint,
   -- Log end offset.
   end_offset bigint,
-  -- The number of offsets that the group had processed and will receive again. NULL if committed is.
+  -- The number of offsets that the group had processed and will receive again. NULL if its position is unknown.
   replayed bigint,
-  -- The number of offsets that it had not processed and will not receive. NULL if committed is.
-  skipped bigint
+  -- The number of offsets that it had not processed and will not receive. NULL if its position is unknown.
+  skipped bigint,
+  -- The number of running jobs whose leases are revoked. Each is also replayed or skipped. 0 unless the group is a
+  -- queue.
+  running bigint
 );
 
 -- The result of last_older_batch(), whose header describes the fields.

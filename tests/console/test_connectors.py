@@ -193,7 +193,7 @@ def test_the_command_line_deletes_no_more_rows_than_it_is_allowed(application, c
         assert "deletes the 50 rows" in output + errors and "lost: email." in output + errors
         return code
 
-    assert [create(), create("--dry-run"), create("--max-rows", "49")] == [1, 0, 1]
+    assert [create("--dry-run"), create("--max-rows", "49")] == [0, 1]
     assert (stored(application, "name"), count_customers(application)) == ([], 50)
     assert create("--max-rows", "50") == 0
     wait_until(lambda: count_customers(application) == 0, what="an empty table")

@@ -525,6 +525,22 @@ def test_with_oauth_an_entry_needs_no_user_and_deleting_a_user_shows_what_its_to
         assert "produce" in rights_of_token("billing")
 
 
+def test_the_audit_log_tells_the_changes_of_a_user_apart(browser, site):
+    site.add_user("temp", "group")
+    site.sql("SELECT pgcursus.set_user('temp', '{admin}', NULL, NULL, true)")
+    set_user(site.broker.dsn, "temp", "admin", "another")
+    site.open("security")
+    browser.open_dialog("Create user")
+    browser.fill("Name", "temp")
+    browser.click("Create")
+    browser.see("exists")
+    browser.click("Cancel")
+    refused = "SELECT operation FROM pgcursus.audit_log WHERE outcome = 'rejected'"
+    assert wait_until(lambda: site.sql(refused), what="the refusal's event") == [["create_user"]]
+    browser.click("Audit log")
+    browser.see("temp: granted admin; revoked group", "temp: new password")
+
+
 def test_an_administrator_without_other_permissions_learns_why_pages_are_missing(browser, site):
     site.open("")
     browser.see("1 user", "Those pages need the permission topic.read")

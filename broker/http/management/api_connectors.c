@@ -156,8 +156,6 @@ static void restart_connector(struct api_call *call) {
 #define CONNECTOR REQUIRED("connector", "Connector name")
 #define CONFIG \
   REQUIRED("config", "An object with all [configs](../guides/experimental.md#connector-configs)")
-#define SHOWN_EFFECTS \
-  OPTIONAL("shown", "`effects` from the preview. The change fails if it would do more")
 
 const struct api_route connector_routes[] = {
     {"GET",
@@ -171,7 +169,7 @@ const struct api_route connector_routes[] = {
      "/connectors",
      {OPERATION_ALTER_CONNECTORS},
      "Creates a connector.",
-     {CONNECTOR, CONFIG, SHOWN_EFFECTS},
+     {CONNECTOR, CONFIG, SHOWN},
      .handle = create_connector},
     {"POST",
      "/connector-effects",
@@ -185,14 +183,14 @@ const struct api_route connector_routes[] = {
      "/connectors/{connector}",
      {OPERATION_ALTER_CONNECTORS},
      "Replaces the configs of a connector, and restarts it if it has failed.",
-     {CONNECTOR, CONFIG, SHOWN_EFFECTS},
+     {CONNECTOR, CONFIG, SHOWN},
      .handle = alter_connector},
     {"PATCH",
      "/connectors/{connector}",
      {OPERATION_ALTER_CONNECTORS},
      "Changes some configs of a connector, and restarts it if it has failed.",
      {CONNECTOR, REQUIRED("config", "An object with the configs to change; `null` removes one"),
-      SHOWN_EFFECTS},
+      SHOWN},
      .handle = amend_connector},
     {"DELETE",
      "/connectors/{connector}",

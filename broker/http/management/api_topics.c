@@ -340,7 +340,7 @@ static CONTROL_STATEMENT(
     alter_topic_as_shown,
     .base.sql =
         "SELECT pgcursus_internal.alter_topic_as_shown($1, $2::jsonb, $3::jsonb, $4, "
-        "$5, $6)",
+        "$5::jsonb, $6)",
     .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_BOOL, DB_TEXT, DB_INT8},
     .audit = {"alter_topic", "topic", 1});
 
@@ -375,8 +375,6 @@ void api_create_topic(struct api_call *call) {
 
 void api_change_topic(struct api_call *call) {
   struct slice shown = api_text(call, "shown");
-  /* Copy it, because the JSON member that owns it is deleted. */
-  if (shown.data) shown = slice_text(arena_copy_text(&call->request.arena, shown));
   if (call->body) {
     json_object_object_del(call->body, "force");
     json_object_object_del(call->body, "shown");

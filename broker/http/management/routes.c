@@ -97,10 +97,10 @@ static const struct api_route api_routes[] = {
                "Required to add partitions or change the partitioner of a compacted topic that "
                "has records",
                .type = DB_BOOL, .has_default = true),
-      OPTIONAL("shown",
-               "The `effects` from `POST /topics/{topic}/effects/alter`. The request fails with "
-               "`effects_changed` if it would delete more"),
-      OPTIONAL("as_of", "From the same response, so that records that have aged since do not count",
+      SHOWN,
+      OPTIONAL("as_of",
+               "From `POST /topics/{topic}/effects/alter`, like `shown`, so that records that have "
+               "aged since do not count",
                .type = DB_INT8, .maximum = INT64_MAX, .has_default = true)},
      .has_open_body = true,
      .handle = api_change_topic},

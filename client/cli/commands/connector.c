@@ -88,31 +88,21 @@ int cmd_connector_describe(struct cli *cli, int argc, char **argv) {
 
 /* How many rows a source may find in its table. */
 struct consent {
-  bool is_dry, is_forced;
-  int64_t max_rows;
+  bool is_dry;
+  int64_t max_rows; /* -1: any number */
 };
 
-#define CONSENT_OPTIONS(consent)                                                        \
-  {'n',                                                                                 \
-   "dry-run",                                                                           \
-   NULL,                                                                                \
-   OPTION_FLAG,                                                                         \
-   &(consent).is_dry,                                                                   \
-   0,                                                                                   \
-   0,                                                                                   \
-   "Show the rows and columns that a source would delete, without changing anything."}, \
-      {0,                                                                               \
-       "max-rows",                                                                      \
-       "N",                                                                             \
-       OPTION_INTEGER,                                                                  \
-       &(consent).max_rows,                                                             \
-       0,                                                                               \
-       INT64_MAX,                                                                       \
-       "Let a source empty a table that has up to N rows. Default: 0."},                \
-  {                                                                                     \
-    0, "force", NULL, OPTION_FLAG, &(consent).is_forced, 0, 0,                          \
-        "Let a source empty a table, however many rows it has."                         \
-  }
+enum { CONSENT_OPTIONS = 2 };
+
+static void list_consent_options(struct consent *consent, struct option_spec *specs) {
+  *consent = (struct consent){.max_rows = -1};
+  const struct option_spec all[CONSENT_OPTIONS] = {
+      {'n', "dry-run", NULL, OPTION_FLAG, &consent->is_dry, 0, 0,
+       "Show the rows and columns that a source would delete, without changing anything."},
+      {0, "max-rows", "N", OPTION_INTEGER, &consent->max_rows, 0, INT64_MAX,
+       "Fail if the table of a source has more than N rows."}};
+  memcpy(specs, all, sizeof all);
+}
 
 /* Prints the effects, and raises their count of rows to the one that the user accepts. Returns the
  * exit status. */
@@ -120,15 +110,12 @@ static int accept_effects(struct cli *cli, const struct consent *consent,
                           struct json_object *response) {
   effects_report(cli, response);
   struct json_object *effects = api_member(response, "effects");
-  for (size_t i = 0; i < api_length(effects) && !consent->is_forced; i++) {
+  for (size_t i = 0; i < api_length(effects) && consent->max_rows >= 0; i++) {
     struct json_object *effect = json_object_array_get_idx(effects, i);
     if (strcmp(api_string(effect, "kind"), "rows") != 0) continue;
     long long rows = api_integer(effect, "count");
     if (rows > consent->max_rows) {
-      (void)cli_error(
-          "nothing was changed: add --max-rows %lld or --force to let the connector empty the "
-          "table",
-          rows);
+      (void)cli_error("nothing was changed: the table has %lld rows, more than --max-rows", rows);
       return EXIT_REJECTED;
     }
     json_object_object_add(effect, "count", json_object_new_int64(consent->max_rows));
@@ -170,7 +157,7 @@ static int save(struct cli *cli, const char *action, const char *route,
   status = accept_effects(cli, consent, response);
   if (status == EXIT_DONE) {
     struct json_object *parameters = parameters_of(words[0], NULL, config);
-    if (!consent->is_forced) json_object_object_add(parameters, "shown", json_object_get(shown));
+    if (consent->max_rows >= 0) json_object_object_add(parameters, "shown", json_object_get(shown));
     status = api_request(cli, route, parameters, NULL);
   }
   json_object_put(shown);
@@ -179,8 +166,9 @@ static int save(struct cli *cli, const char *action, const char *route,
 }
 
 int cmd_connector_create(struct cli *cli, int argc, char **argv) {
-  struct consent consent = {0};
-  const struct option_spec specs[] = {CONSENT_OPTIONS(consent)};
+  struct consent consent;
+  struct option_spec specs[CONSENT_OPTIONS];
+  list_consent_options(&consent, specs);
   struct option_usage usage = {
       .command = "connector create",
       .synopsis = "NAME CONFIG=VALUE ... [options]",
@@ -207,8 +195,9 @@ int cmd_connector_create(struct cli *cli, int argc, char **argv) {
 }
 
 int cmd_connector_alter(struct cli *cli, int argc, char **argv) {
-  struct consent consent = {0};
-  const struct option_spec specs[] = {CONSENT_OPTIONS(consent)};
+  struct consent consent;
+  struct option_spec specs[CONSENT_OPTIONS];
+  list_consent_options(&consent, specs);
   struct option_usage usage = {
       .command = "connector alter",
       .synopsis = "CONNECTOR CONFIG=VALUE ... [options]",

@@ -452,8 +452,14 @@ static int change_selected(struct visit *visit) {
   int count = json_object_object_length(seen);
   json_object_put(seen);
   if (!action->lists_jobs) add_counts(visit, status);
-  if (status != EXIT_DONE || visit->skipped == 0) return status;
-  (void)cli_error("%" PRId64 " of %d jobs could not be %s: a job must be %s", visit->skipped, count,
+  int64_t failed = visit->skipped;
+  for (size_t i = 0; i < api_length(visit->rows); i++) { /* a repeated cancellation succeeds */
+    struct json_object *job = json_object_array_get_idx(visit->rows, i);
+    failed -=
+        !api_flag(job, "is_done") && strcmp(group_text(job, "state"), action->participle) == 0;
+  }
+  if (status != EXIT_DONE || failed == 0) return status;
+  (void)cli_error("%" PRId64 " of %d jobs could not be %s: a job must be %s", failed, count,
                   action->participle, action->required_states);
   return EXIT_REJECTED;
 }

@@ -40,6 +40,13 @@ function gistOf({ operation, object_type: type, details }: AuditEvent): string {
   if (type === 'acl' && details.permission) return `${details.permission} ${details.principal} ${details.operation}`;
   if (['delete_key', 'purge_key', 'delete_object'].includes(operation))
     return String(details.key ?? details.object ?? '');
+  if (operation === 'alter_user') {
+    const listed = (verb: string) => Array.isArray(details[verb]) && `${verb} ${details[verb].join(', ')}`;
+    const kind = typeof details.kind === 'string' && `kind ${details.kind}`;
+    return present([listed('granted'), listed('revoked'), kind, details.sets_password === true && 'new password']).join(
+      '; ',
+    );
+  }
   const limits = Object.entries(details).filter(([name]) => /_rate$|^max_/.test(name));
   if (operation !== 'set_quota' || !limits.length) return '';
   return limits.every(([, value]) => value === null) ? 'all limits removed' : '';

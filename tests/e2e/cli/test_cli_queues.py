@@ -205,6 +205,7 @@ def test_more_ids_than_fit_in_a_request_are_all_changed(broker, topic, queue):
     wait_until(lambda: backlog(broker, queue)[-1] == 210, every=0.2, what="the dead letters")
     waiting, dead = ([row["id"] for row in rows(broker, name, queue, "-n", 205)] for name in ("jobs", "dead-letters"))
     assert len(rows(broker, "cancel", queue, topic, *waiting)) == 205
+    assert rows(broker, "cancel", queue, topic, waiting[0])[0]["is_done"] is False
     assert [row["is_done"] for row in rows(broker, "retry", queue, *dead[:102])] == [True] * 102
     audited = f"SELECT count(*) FROM pgcursus.audit_log WHERE operation = 'redrive' AND object_name = '{queue}'"
     assert sql(broker.dsn, audited) == [["2"]]

@@ -54,10 +54,10 @@ $$;
 -- alter_topic_as_shown: changes a topic's settings, unless that deletes more than its preview has shown.
 --
 -- Arguments: _shown, _as_of_ms  the result of topic_change_effects(); the rest as in save_topic().
--- Errors:    as reject_topic_setting(), check_effects_shown() and save_topic().
+-- Errors:    as check_effects_shown() and save_topic().
 -- Tables:    as topic_change_effects() and save_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.alter_topic_as_shown(
-  _topic text, _settings jsonb, _defaults jsonb, _force boolean, _shown text, _as_of_ms bigint)
+  _topic text, _settings jsonb, _defaults jsonb, _force boolean, _shown jsonb, _as_of_ms bigint)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -65,14 +65,9 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
-  BEGIN
-    PERFORM FROM jsonb_populate_recordset(NULL::effect, _shown::jsonb);
-  EXCEPTION WHEN data_exception THEN
-    PERFORM reject_topic_setting('shown', 'invalid value for "shown": expected the effects of a preview');
-  END;
   -- The kind expiring deletes nothing yet, and any append can cause it.
   PERFORM check_effects_shown(ARRAY(SELECT e FROM json_populate_recordset(NULL::effect, p.effects) e WHERE e.kind <> 'expiring'),
-                              _shown::jsonb)
+                              _shown)
      FROM topic_change_effects(_topic, _settings, _defaults, _as_of_ms) p;
   PERFORM save_topic(_topic, 'alter', _settings, _defaults => _defaults, _force => _force);
 END
