@@ -33,7 +33,8 @@ static CONTROL_STATEMENT(show_topic, .base.sql = "SELECT * FROM pgcursus_interna
 
 struct listed {
   const struct stats_topic *topic;
-  int64_t lag; /* maximum over its groups */
+  int64_t lag;           /* maximum over its groups */
+  bool is_lag_uncertain; /* of that group */
   unsigned readers;
 };
 
@@ -79,17 +80,21 @@ static void add_readers(struct topic_list *list, const struct stats_results *res
   for (size_t i = 0; i < results->group_count;) {
     const struct stats_group *first = &results->groups[i];
     int64_t lag = 0;
+    bool is_uncertain = false;
     for (; i < results->group_count && strcmp(results->groups[i].group, first->group) == 0 &&
            strcmp(results->groups[i].topic, first->topic) == 0;
          i++) {
       lag += results->groups[i].lag;
+      is_uncertain |= results->groups[i].is_lag_uncertain;
     }
     struct listed *row =
         bsearch(&(struct listed){.topic = &(struct stats_topic){.topic = first->topic}}, list->rows,
                 list->count, sizeof *list->rows, compare_names);
     if (row == NULL || !api_shows_group(&list->call->request, first->group)) continue;
     row->readers++;
-    if (lag > row->lag) row->lag = lag;
+    if (lag <= row->lag) continue;
+    row->lag = lag;
+    row->is_lag_uncertain = is_uncertain;
   }
 }
 
@@ -155,7 +160,8 @@ static void append_topic(struct buffer *out, const struct listed *row, const PGr
   }
   buffer_append_text(out, "\"records_per_second\":");
   json_append_number(out, topic->records_per_second);
-  buffer_append_format(out, ",\"groups\":%u,\"lag\":%lld", row->readers, (long long)row->lag);
+  buffer_append_format(out, ",\"groups\":%u,\"lag\":%lld,\"is_lag_uncertain\":%s", row->readers,
+                       (long long)row->lag, row->is_lag_uncertain ? "true" : "false");
   if (shows_configs) {
     buffer_append_text(out, ",\"cleanup_policy\":");
     text_append_json_string(out, slice_text(topic->cleanup_policy));

@@ -41,7 +41,7 @@ export interface Topic extends Retention {
   remote_bytes: number | null;
   defaults: Defaults;
   partition_details: Partition[];
-  groups: { group: string; members: number; lag: number; committed_at: string | null }[];
+  groups: { group: string; members: number; lag: number; is_lag_uncertain: boolean; committed_at: string | null }[];
 }
 
 export const topicPath = (name: string): string => `/topics/${part(name)}`;

@@ -6,6 +6,7 @@ import { get } from '../core/api';
 import { latestOf, number, plural, size } from '../core/format';
 import { useLoader } from '../core/loader';
 import { useRights } from '../core/session';
+import { lagOf } from '../groups/group_parts';
 import { Card, Facts, Note, Tiles } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { Chart, type Series } from '../parts/plot';
@@ -52,7 +53,7 @@ function Figures({ topic, history, isCurrent }: { topic: Topic; history: History
           ['Last append', newest ? ago(newest) : 'none yet'],
           [
             'Max consumer lag',
-            hasGroups ? number(lag) : '–',
+            hasGroups ? lagOf(topic.groups[0]) : '–',
             hasGroups ? `across ${plural(topic.groups.length, 'group')}` : 'no groups that you may see',
           ],
           held > 0 && ['Not yet readable', recordBound(held), 'past the last stable offset'],
@@ -115,7 +116,7 @@ function Groups({ topic }: { topic: Topic }): ReactNode {
       columns={[
         { title: 'Group', kind: 'name', cell: (row) => <a href={groupPage(row.group)}>{row.group}</a> },
         { title: 'Members', kind: 'number', cell: (row) => row.members },
-        { title: 'Lag', kind: 'number', cell: (row) => number(row.lag) },
+        { title: 'Lag', kind: 'number', cell: lagOf },
         {
           title: 'Last commit',
           kind: 'number optional',

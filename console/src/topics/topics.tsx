@@ -5,6 +5,7 @@ import { topicPage } from '../core/addresses';
 import { moment, number, plural } from '../core/format';
 import { useApi } from '../core/loader';
 import { setQuery, useQuery } from '../core/router';
+import { lagOf } from '../groups/group_parts';
 import { useCursors } from '../parts/cursors';
 import { SearchBox } from '../parts/fields';
 import { Empty, Head, Notice } from '../parts/layout';
@@ -25,6 +26,7 @@ interface Row extends Retention {
   records_per_second: number | null;
   groups: number;
   lag: number;
+  is_lag_uncertain: boolean;
   oldest_at: string | null;
 }
 
@@ -78,7 +80,7 @@ function TopicTable({ list, sort, isCurrent }: { list: TopicList; sort: string; 
         {
           ...sortable('Lag', 'lag'),
           kind: optional,
-          cell: (row) => (row.groups ? number(row.lag) : muted('no visible groups')),
+          cell: (row) => (row.groups ? lagOf(row) : muted('no visible groups')),
         },
         { title: 'Oldest', kind: optional, cell: (row) => (row.records ? ago(row.oldest_at) : muted('empty')) },
         { title: 'Retention', kind: optional, cell: (row) => describeRetention(row, list.defaults) },

@@ -541,6 +541,9 @@ def test_subjects_obey_permissions_and_acls(start_broker, database):
     wait_until(lambda: reader.get("/subjects") == [], what="the ACL")
     assert reader.request("GET", f"/schemas/ids/{registered['id']}")[0] == 403
     assert writer.register("orders-value", record(a="string"))[0] == 200
+    # The writer's own entry leaves it its permissions, but that of another user closes the subject to it.
+    sql(broker.dsn, "SELECT pgcursus.add_acl_entry('topic', '_schema_orders-value', 'User:reader', 'describe')")
+    wait_until(lambda: reader.get("/subjects") == ["orders-value"], what="the ACL")
     assert writer.request("DELETE", "/subjects/orders-value")[0] == 403
 
 

@@ -85,7 +85,7 @@ static void respond_to_vital(void) {
 }
 
 static void respond_to_lag(int lag) {
-  PGresult *groups = db_fixture_result(9);
+  PGresult *groups = db_fixture_result(10);
   add_group(groups, 0, "bills", 0, 1, 0.5);
   add_group(groups, 1, "bills", 1, lag, 90);
   add_group(groups, 2, "mails", 0, 0, 0);

@@ -505,7 +505,8 @@ static void users_are_read_inline_or_from_a_separate_file(void **state) {
   struct config_user *alice = &config->sasl_users.items[0];
   assert_string_equal(alice->principal, "alice");
   assert_string_equal(alice->password, "s3cret");
-  assert_int_equal(alice->permissions, CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_GROUP);
+  assert_int_equal(alice->rights.permissions,
+                   CONFIG_PERMISSION_TOPIC_READ | CONFIG_PERMISSION_GROUP);
   assert_string_equal(config->sasl_users.items[1].password, " x ");
   assert_int_equal(config->sasl_users.items[1].rights.permissions, CONFIG_PERMISSION_ALL);
   config_free(config);

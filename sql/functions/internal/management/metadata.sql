@@ -48,9 +48,10 @@ BEGIN
             FROM every_partition p
            WHERE p.topic = t.name),
          (SELECT coalesce(json_agg(json_build_object(
-                   'group', g."group", 'lag', g.lag, 'members', g.members, 'committed_at', g.committed_at)
+                   'group', g."group", 'lag', g.lag, 'is_lag_uncertain', g.is_lag_uncertain, 'members', g.members,
+                   'committed_at', g.committed_at)
                    ORDER BY g.lag DESC, g."group"), '[]')
-            FROM (SELECT l."group", sum(l.lag) AS lag,
+            FROM (SELECT l."group", sum(l.lag) AS lag, bool_or(l.is_lag_uncertain) AS is_lag_uncertain,
                          (SELECT d.members FROM every_group d WHERE d."group" = l."group") AS members,
                          max(l.committed_at) AS committed_at
                     FROM every_group_lag l
