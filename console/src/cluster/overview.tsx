@@ -3,7 +3,7 @@
 import type { ReactNode } from 'react';
 import { topicPage } from '../core/addresses';
 import { get } from '../core/api';
-import { number, plural, short, size } from '../core/format';
+import { plural, short, size } from '../core/format';
 import { useApi, useLoader } from '../core/loader';
 import { type ListedGroup, groupLink, lagOf, timeLagSince } from '../groups/group_parts';
 import { Card, Empty, Head, Note, Tiles } from '../parts/layout';

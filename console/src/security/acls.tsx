@@ -46,7 +46,7 @@ function DeleteAcl({ listed }: { listed: ListedAcl }): ReactNode {
 }
 
 function AclTable({ acls }: { acls: ListedAcl[] }): ReactNode {
-  const resourceOf = (acl: Acl) => (
+  const resourceOf = (acl: ListedAcl) => (
     <>
       {muted(spaced(acl.resource_type))} {acl.resource_type !== 'cluster' && visibleName(acl.resource_name)}{' '}
       {acl.pattern_type === 'prefixed' && pill('prefix')}

@@ -116,7 +116,7 @@ function Groups({ topic }: { topic: Topic }): ReactNode {
       columns={[
         { title: 'Group', kind: 'name', cell: (row) => <a href={groupPage(row.group)}>{row.group}</a> },
         { title: 'Members', kind: 'number', cell: (row) => row.members },
-        { title: 'Lag', kind: 'number', cell: lagOf },
+        { title: 'Lag', kind: 'number', cell: (row) => lagOf(row) },
         {
           title: 'Last commit',
           kind: 'number optional',
