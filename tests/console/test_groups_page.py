@@ -196,6 +196,8 @@ def test_a_reset_whose_response_is_lost_says_that_it_may_have_been_made(browser,
 def test_a_group_without_commits_has_no_known_position(browser, shop):
     with contextlib.closing(Librdkafka.Member(shop.listen, "orders", "tailer")) as member:
         read(member, 12)
+        browser.open(shop, "topics/orders")
+        browser.see("Max consumer lag\nup to 12")
         browser.open(shop, "groups")
         browser.see("up to 12", "never committed")
         browser.click("tailer")

@@ -16,11 +16,16 @@ import { CreateAcls, resourceTypes, spaced } from './acl_form';
 import { RightsEffects, type RightsPreview, usePreview } from './preview';
 import { SecurityHead, typedUserName, userName } from './security_parts';
 
-type Acl = Record<
-  'resource_type' | 'resource_name' | 'pattern_type' | 'principal' | 'host' | 'operation' | 'permission',
-  string
->;
-
+const parts = [
+  'resource_type',
+  'resource_name',
+  'pattern_type',
+  'principal',
+  'host',
+  'operation',
+  'permission',
+] as const;
+type Acl = Record<(typeof parts)[number], string>;
 type ListedAcl = Acl & { problem: string | null; is_legacy: boolean };
 
 function summaryOf(acl: Acl): string {
@@ -30,7 +35,7 @@ function summaryOf(acl: Acl): string {
 }
 
 function DeleteAcl({ listed }: { listed: ListedAcl }): ReactNode {
-  const { problem: _problem, is_legacy: _isLegacy, ...acl } = listed;
+  const acl = Object.fromEntries(parts.map((part) => [part, listed[part]]));
   const preview = usePreview(acl, (signal) => askDeletion<RightsPreview>('/acls', { ...acl, preview: true }, signal));
   async function remove() {
     await preview.confirm();
@@ -39,7 +44,7 @@ function DeleteAcl({ listed }: { listed: ListedAcl }): ReactNode {
   }
   return (
     <Dialog title="Delete this ACL entry?" button="Delete" isDangerous isReady={preview.isShown} onSubmit={remove}>
-      <p>The entry “{summaryOf(acl)}” stops applying at once.</p>
+      <p>The entry “{summaryOf(listed)}” stops applying at once.</p>
       <RightsEffects preview={preview} />
     </Dialog>
   );
