@@ -71,6 +71,8 @@ int effects_ask(struct cli *cli, const char *route, struct json_object *paramete
   struct json_object *effects = api_member(response, "effects");
   effects_print_question(effects);
   json_object_object_add(change, "shown", json_object_get(effects));
+  struct json_object *as_of = api_member(response, "as_of");
+  if (as_of) json_object_object_add(change, "as_of", json_object_get(as_of));
   json_object_put(response);
-  return effects_confirm("Delete?");
+  return effects_confirm("Continue?");
 }

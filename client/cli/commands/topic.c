@@ -18,7 +18,7 @@ struct topic_fields {
   const char *min_in_sync_replicas, *cleanup_policy, *partitioner;
   int64_t retention_hours, retention_bytes; /* or NOT_GIVEN */
   const char *auth_policy, *read_acl, *write_acl;
-  bool is_forced, is_dry; /* only for alter */
+  bool is_forced, is_dry, asks; /* only for alter */
 };
 
 #define NOT_GIVEN INT64_MIN
@@ -174,8 +174,10 @@ static int alter_topic(struct cli *cli, const char *topic, struct json_object *s
   if (json_object_object_length(settings) == 1) {
     return cli_error("topic alter: nothing to change (see: pgcursus topic alter --help)");
   }
-  int status = effects_show(cli, "POST /topics/{topic}/effects/alter", json_object_get(settings),
-                            values->is_dry);
+  static const char route[] = "POST /topics/{topic}/effects/alter";
+  int status = values->asks && !values->is_dry
+                   ? effects_ask(cli, route, json_object_get(settings), settings)
+                   : effects_show(cli, route, json_object_get(settings), values->is_dry);
   if (status != EXIT_DONE || values->is_dry) return status;
   /* The request has moved the name into its path. */
   json_object_object_add(settings, "topic", json_object_new_string(topic));
@@ -225,13 +227,14 @@ int cmd_topic_create(struct cli *cli, int argc, char **argv) {
 
 int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
   struct topic_fields values;
-  struct option_spec options[TOPIC_OPTIONS + 2] = {
+  struct option_spec options[TOPIC_OPTIONS + 3] = {
       [TOPIC_OPTIONS] = {0, "force", NULL, OPTION_FLAG, &values.is_forced, 0, 0,
                          "Add partitions or change the partitioner although the topic is compacted "
                          "and has records. "
                          "Compaction never removes the old values of the keys that move."},
       {'n', "dry-run", NULL, OPTION_FLAG, &values.is_dry, 0, 0,
-       "Show how many records would be deleted, without changing anything."}};
+       "Show how many records would be deleted, without changing anything."},
+      INTERACTIVE_OPTION(values.asks)};
   list_topic_options(&values, options);
   struct option_usage usage = {
       .command = "topic alter",
@@ -245,7 +248,7 @@ int cmd_topic_alter(struct cli *cli, int argc, char **argv) {
           "  pgcursus topic alter orders retention.ms=600000 compression.type=\n"
           "  pgcursus topic alter orders --min-in-sync-replicas default\n",
       .options = options,
-      .option_count = TOPIC_OPTIONS + 2,
+      .option_count = TOPIC_OPTIONS + 3,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, -1, &words, &status)) return status;

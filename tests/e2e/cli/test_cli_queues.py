@@ -82,6 +82,15 @@ def test_an_interactive_command_does_no_more_than_it_has_shown(broker, topic, qu
 
 
 @pytest.mark.slow
+def test_an_interactive_change_of_retention_deletes_no_more_than_it_has_shown(broker, topic):
+    words = "topic", "alter", topic, "retention.bytes=0"
+    publish(broker, topic, 3)
+    status, question, errors = confirm_after(broker, lambda: publish(broker, topic, 1), *words)
+    assert status == 1 and "3 records" in question and "4 records" in errors
+    assert run(broker, *words, "--interactive", data=b"y\n")[0] == 0
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "verb, left", [("cancel", [1, 0, 0, 0, 0]), ("discard", [0, 0, 0, 0, 1]), ("retry", [230, 0, 0, 0, 1])]
 )
