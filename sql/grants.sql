@@ -141,6 +141,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.fetch_group_offsets, pgcursus_internal.remove_group, pgcursus_internal.delete_group,
   pgcursus_internal.group_deletion_effects, pgcursus_internal.topic_deletion_effects, pgcursus_internal.trim_effects,
   pgcursus_internal.rights_snapshot, pgcursus_internal.user_change_snapshot, pgcursus_internal.show_acl_entries,
+  pgcursus_internal.acl_entry_problems,
   pgcursus_internal.init_producer_epoch, pgcursus_internal.begin_next_transaction, pgcursus_internal.end_producer_transaction, pgcursus_internal.end_transaction_and_bump,
   pgcursus_internal.append_many, pgcursus_internal.append_in_transactions, pgcursus_internal.add_transaction_offsets,
   pgcursus_internal.list_transactional_ids, pgcursus_internal.describe_transactional_ids, pgcursus_internal.find_partition_transaction, pgcursus_internal.abort_for_operator,

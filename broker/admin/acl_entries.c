@@ -254,6 +254,10 @@ const char *acl_change_add_named(struct acl_change *change, const struct acl_ent
   if (!problem && slice_equals_text(entry->parts[ACL_PART_RESOURCE], "topic")) {
     problem = check_topic_name(arena, entry->parts[ACL_PART_NAME]);
   }
+  if (!problem && slice_equals_text(entry->parts[ACL_PART_NAME], "*") &&
+      slice_equals_text(entry->parts[ACL_PART_PATTERN], "prefixed")) {
+    problem = "invalid ACL prefix \"*\": for any name, make the entry literal";
+  }
   return problem ? problem : acl_change_add(change, &own_numbers, &message);
 }
 

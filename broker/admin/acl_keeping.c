@@ -22,14 +22,26 @@ static bool set_add(struct json_object *set, char *key) {
   return json_object_object_length(set) > before;
 }
 
+static char *key_of(const char *permission, const char *principal, const char *operation,
+                    struct slice pattern, struct slice name) {
+  return memory_format("%s %s %.*s %zu %s %.*s", permission, operation, SLICE_PRINT(pattern),
+                       strlen(principal), principal, SLICE_PRINT(name));
+}
+
+static const char *name_at(const struct rights_probe *probe, size_t index) {
+  return json_object_get_string(json_object_array_get_idx(probe->names, index));
+}
+
+/* The caller frees it. */
+static char *acl_name_at(const struct rights_probe *probe, size_t index) {
+  return memory_format("%s%s", resource_namings[probe->resource].prefix, name_at(probe, index));
+}
+
 /* Adds an entry for any host and the requested type of resource, unless it was added before. */
 static void add(struct acl_keeping *keeping, const char *permission, const char *principal,
                 const char *operation, struct slice pattern, struct slice name) {
-  if (!set_add(keeping->seen,
-               memory_format("%s %s %.*s %zu %s %.*s", permission, operation, SLICE_PRINT(pattern),
-                             strlen(principal), principal, SLICE_PRINT(name)))) {
-    return;
-  }
+  if (!set_add(keeping->seen, key_of(permission, principal, operation, pattern, name))) return;
+  keeping->has_changed = true;
   const struct acl_entry entry = {
       {[ACL_PART_RESOURCE] = requested(keeping, 0)->parts[ACL_PART_RESOURCE],
        [ACL_PART_NAME] = arena_copy(keeping->arena, name),
@@ -60,20 +72,65 @@ static bool is_denied_on_purpose(const struct acl_keeping *keeping, const char *
   return false;
 }
 
+/* Whether a prefix that has been denied to keep it closed also covers a name in this loss. */
+static bool is_denied_too_widely(const struct acl_keeping *keeping,
+                                 const struct rights_difference *loss, const char *operation) {
+  bool is_covered = false;
+  for (size_t i = 0; i < loss->probe_count; i++) {
+    char *name = acl_name_at(loss->probes[i], 0);
+    for (size_t length = 1; length <= strlen(name); length++) {
+      is_covered |=
+          set_has(keeping->seen, key_of("deny", loss->principal, operation, slice_text("prefixed"),
+                                        slice_of((const uint8_t *)name, length)));
+    }
+    free(name);
+  }
+  return is_covered;
+}
+
+/* Withdraws the entries that a principal has got. The next comparison finds its losses again. */
+static void narrow(struct acl_keeping *keeping, const char *principal) {
+  struct acl_entry *entries = (struct acl_entry *)keeping->entries.data;
+  size_t kept = keeping->requested_count;
+  char *named = memory_format("User:%s", principal);
+  for (size_t i = kept; i < keeping->entries.length / sizeof *entries; i++) {
+    if (!slice_equals_text(entries[i].parts[ACL_PART_PRINCIPAL], named))
+      entries[kept++] = entries[i];
+  }
+  free(named);
+  buffer_cut(&keeping->entries, kept * sizeof *entries);
+  set_add(keeping->seen, memory_format("narrowed %s", principal));
+  keeping->has_changed = true;
+}
+
 /* Returns whether the principal gets an entry. */
-static bool keep(struct acl_keeping *keeping, const char *principal, const char *operation) {
+static bool keep(struct acl_keeping *keeping, const struct rights_difference *loss,
+                 const char *operation) {
+  const char *principal = loss->principal;
   if (is_denied_on_purpose(keeping, principal, operation)) return false;
-  const struct acl_entry first = *requested(keeping, 0);
-  add(keeping, "allow", principal, operation, first.parts[ACL_PART_PATTERN],
-      first.parts[ACL_PART_NAME]);
-  set_add(keeping->seen, memory_format("kept %s", principal));
+  if (!set_has(keeping->seen, memory_format("narrowed %s", principal))) {
+    const struct acl_entry first = *requested(keeping, 0);
+    add(keeping, "allow", principal, operation, first.parts[ACL_PART_PATTERN],
+        first.parts[ACL_PART_NAME]);
+    set_add(keeping->seen, memory_format("kept %s", principal));
+    return true;
+  }
+  for (size_t i = 0; i < loss->probe_count; i++) {
+    const struct rights_probe *probe = loss->probes[i];
+    if (probe->stands_for == PROBE_FUTURE_PREFIX) continue;
+    for (size_t n = 0; n < json_object_array_length(probe->names); n++) {
+      char *name = acl_name_at(probe, n);
+      add(keeping, "allow", principal, operation, slice_text("literal"), slice_text(name));
+      free(name);
+    }
+  }
   return true;
 }
 
 /* Describe comes last, and only if no other operation implies it. */
 static void undo_loss(struct acl_keeping *keeping, const struct rights_difference *loss) {
   if (strcmp(loss->principal, "ANONYMOUS") == 0) {
-    keep(keeping, loss->principal, "all");
+    keep(keeping, loss, "all");
     return;
   }
   bool names_subjects = slice_starts_with(requested(keeping, 0)->parts[ACL_PART_NAME],
@@ -83,23 +140,19 @@ static void undo_loss(struct acl_keeping *keeping, const struct rights_differenc
     if (!check->is_main || check->acl == ACL_DESCRIBE) continue;
     /* Delete on the pattern of a subject's topic would also allow deleting that topic. */
     if (check->acl == ACL_DELETE && loss->resource == ON_SUBJECT && !names_subjects) continue;
-    if (keep(keeping, loss->principal, check->label)) {
+    if (keep(keeping, loss, check->label)) {
       set_add(keeping->seen, memory_format("describes %s", loss->principal));
     }
   }
   for (size_t i = 0; i < loss->check_count; i++) {
     if (loss->checks[i]->is_main && loss->checks[i]->acl == ACL_DESCRIBE &&
         !set_has(keeping->seen, memory_format("describes %s", loss->principal))) {
-      keep(keeping, loss->principal, "describe");
+      keep(keeping, loss, "describe");
     }
   }
 }
 
 /* ------------------------------------------------------------------ gains */
-
-static const char *name_at(const struct rights_probe *probe, size_t index) {
-  return json_object_get_string(json_object_array_get_idx(probe->names, index));
-}
 
 /* Whether the deny entry for another probe's prefix covers this name too. */
 static bool has_shorter_prefix(const struct rights_difference *gain, const struct rights_probe *own,
@@ -121,8 +174,7 @@ static void undo_gain(struct acl_keeping *keeping, const struct rights_differenc
     const char *pattern = probe->stands_for == PROBE_FUTURE_PREFIX ? "prefixed" : "literal";
     for (size_t n = 0; n < json_object_array_length(probe->names); n++) {
       if (has_shorter_prefix(gain, probe, name_at(probe, n))) continue;
-      char *name =
-          memory_format("%s%s", resource_namings[gain->resource].prefix, name_at(probe, n));
+      char *name = acl_name_at(probe, n);
       if (*name)
         add(keeping, "deny", gain->principal, operation, slice_text(pattern), slice_text(name));
       free(name);
@@ -148,21 +200,35 @@ static void handle_gain(struct acl_keeping *keeping, const struct rights_differe
 
 /* ------------------------------------------------------------------ a round */
 
+/* Returns whether there was such a principal. */
+static bool narrow_where_needed(struct acl_keeping *keeping, const struct rights_diff *diff) {
+  for (const struct rights_difference *each = diff->differences; each; each = each->next) {
+    for (size_t i = 0; i < each->check_count && !each->is_gain; i++) {
+      if (!set_has(keeping->seen, memory_format("narrowed %s", each->principal)) &&
+          is_denied_too_widely(keeping, each, each->checks[i]->label) &&
+          !is_denied_on_purpose(keeping, each->principal, each->checks[i]->label)) {
+        narrow(keeping, each->principal);
+      }
+    }
+  }
+  return keeping->has_changed;
+}
+
 bool acl_keeping_extend(struct acl_keeping *keeping, const struct rights_diff *diff) {
-  size_t length = keeping->entries.length;
   bool is_first = keeping->seen == nullptr;
   if (is_first) {
-    keeping->requested_count = length / sizeof(struct acl_entry);
+    keeping->requested_count = keeping->entries.length / sizeof(struct acl_entry);
     keeping->seen = json_object_new_object();
     keeping->intended = json_object_new_object();
   }
+  keeping->has_changed = false;
+  if (!is_first && narrow_where_needed(keeping, diff)) return true;
   struct slice type = requested(keeping, 0)->parts[ACL_PART_RESOURCE];
   for (const struct rights_difference *each = diff->differences; each; each = each->next) {
-    /* A group also depends on its topics, and follows once they are put right. So does a subject.
-     */
+    /* A group or a subject also depends on topics, and follows once those are put right. */
     if (!slice_equals_text(type,
                            acl_resource_words[resource_namings[each->resource].acl_resource]) ||
-        (!is_first && each->resource == ON_SUBJECT && keeping->entries.length > length)) {
+        (!is_first && each->resource == ON_SUBJECT && keeping->has_changed)) {
       continue;
     }
     if (each->is_gain) {
@@ -171,7 +237,7 @@ bool acl_keeping_extend(struct acl_keeping *keeping, const struct rights_diff *d
       undo_loss(keeping, each);
     }
   }
-  return keeping->entries.length > length;
+  return keeping->has_changed;
 }
 
 void acl_keeping_release(struct acl_keeping *keeping) {

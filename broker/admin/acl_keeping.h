@@ -2,8 +2,9 @@
  *
  * The first entry of a pattern closes its resources to all other principals. Each of them gets an
  * allow entry with the same pattern, so that it keeps future resources too. That entry may also
- * cover a resource that was closed to the principal, which then gets a deny entry for it. Each step
- * has effects of its own, so the caller compares the rights again until nothing is added. */
+ * cover a resource that was closed to the principal, which then gets a deny entry for it. If that
+ * would override one of its allow entries, the principal gets entries for existing names instead.
+ * Each step has effects of its own, so the caller compares the rights again until none follows. */
 #ifndef PGCURSUS_ADMIN_ACL_KEEPING_H
 #define PGCURSUS_ADMIN_ACL_KEEPING_H
 
@@ -17,10 +18,11 @@ struct acl_keeping {
   struct buffer entries;
   /* private */
   size_t requested_count;
+  bool has_changed; /* in this step */
   struct json_object *seen, *intended;
 };
 
-/* Appends entries that undo the unintended differences. Returns false if it has found none. */
+/* Changes the further entries to undo unintended differences. Returns false if they stay. */
 bool acl_keeping_extend(struct acl_keeping *keeping, const struct rights_diff *diff);
 
 void acl_keeping_release(struct acl_keeping *keeping);

@@ -6,7 +6,7 @@
 #include "server/request.h"
 
 /* Returns the reason, in the request's arena, or NULL. The entry need not be stored. The SQL
- * function show_acl_entries() has the reasons that concern database roles or every principal. */
+ * function entry_problem() has the reasons that concern database roles or every principal. */
 const char *acl_find_problem(struct request *request, const struct acl_entry *entry);
 
 #endif

@@ -436,7 +436,7 @@ def test_unticking_the_last_permission_leaves_a_user_nothing(browser, site):
     assert may(site, "intern", "orders") == ""
 
     browser.open_dialog("Edit intern")
-    browser.click("Always (ACL user)")
+    browser.click("acl: ACL entries need no permission")
     browser.see('User "intern" gains write, read')
     browser.click("Save")
     browser.see("intern\tACLs only")

@@ -12,6 +12,10 @@ static CONTROL_STATEMENT(explained_acls,
                          .is_read_only = true);
 enum explained_column { EXPLAINED_IS_LEGACY = ACL_PARTS, EXPLAINED_PROBLEM };
 
+static CONTROL_STATEMENT(
+    new_acl_problems, .base.sql = "SELECT * FROM pgcursus_internal.acl_entry_problems($1::jsonb)",
+    .base.types = {DB_TEXT}, .is_read_only = true);
+
 /* It writes the entries and rolls that back. */
 static CONTROL_STATEMENT(
     acl_change_snapshot,
@@ -41,7 +45,13 @@ static void begin_entry(struct buffer *out, const struct acl_entry *entry, bool 
   }
 }
 
-static void append_problem(struct buffer *out, const char *problem) {
+/* The problem is the one that SQL has found, in a column of `rows`, or else the broker's. */
+static void append_problem(struct request *request, const struct acl_entry *entry,
+                           const PGresult *rows, int row, int column) {
+  struct buffer *out = &api_call_of(request)->reply.body;
+  const char *problem = row < PQntuples(rows) && !db_is_null(rows, row, column)
+                            ? PQgetvalue(rows, row, column)
+                            : acl_find_problem(request, entry);
   buffer_append_text(out, ",\"problem\":");
   if (problem) {
     text_append_json_string(out, slice_text(problem));
@@ -56,13 +66,14 @@ static void reject_entry(struct api_call *call, const char *problem) {
 
 /* ------------------------------------------------------------------ changes */
 
-/* Keeping access settles in two or three comparisons; see admin/acl_keeping.h. */
-constexpr unsigned MAX_COMPARISONS = 8;
+/* Keeping access usually settles in two or three comparisons; see admin/acl_keeping.h. */
+constexpr unsigned MAX_COMPARISONS = 12;
 
 /* The state of a call that creates or deletes entries. It is released with the call. */
 struct entry_change {
   struct acl_keeping keeping; /* its `entries` are those of the change */
   bool removes;
+  const PGresult *problems; /* of `new_acl_problems`, for the requested entries */
   unsigned comparisons;
 };
 
@@ -80,6 +91,8 @@ static void release_change(struct api_call *call) {
 static struct entry_change *begin_change(struct api_call *call, bool removes) {
   struct entry_change *change = arena_allocate(&call->request.arena, sizeof *change);
   *change = (struct entry_change){.keeping.arena = &call->request.arena, .removes = removes};
+  call->request.state = change;
+  call->on_free = release_change;
   return change;
 }
 
@@ -108,7 +121,8 @@ static void on_compared(struct api_call *call, const struct rights_diff *diff) {
   buffer_append_text(body, "{\"acls\":[");
   for (size_t i = 0; i < entries.count; i++) {
     begin_entry(body, &entries.items[i], i == 0);
-    if (!change->removes) append_problem(body, acl_find_problem(&call->request, &entries.items[i]));
+    if (!change->removes)
+      append_problem(&call->request, &entries.items[i], change->problems, (int)i, 0);
     buffer_append_u8(body, '}');
   }
   buffer_append_text(body, "],");
@@ -125,8 +139,7 @@ static void on_compared(struct api_call *call, const struct rights_diff *diff) {
   acl_change_store(stored, change->removes, on_stored);
 }
 
-static void compare_rights(struct api_call *call, struct entry_change *change) {
-  struct request *request = &call->request;
+static struct db_value encode_entries(struct request *request, const struct entry_change *change) {
   const struct acl_entries entries = entries_of(change);
   struct buffer json = {};
   buffer_append_u8(&json, '[');
@@ -137,13 +150,16 @@ static void compare_rights(struct api_call *call, struct entry_change *change) {
   buffer_append_u8(&json, ']');
   struct slice text = arena_copy(&request->arena, buffer_slice(&json));
   buffer_release(&json);
+  return db_text(text);
+}
+
+static void compare_rights(struct api_call *call, struct entry_change *change) {
+  struct request *request = &call->request;
   change->comparisons++;
-  request->state = change;
-  call->on_free = release_change;
-  rights_preview(
-      call, &acl_change_snapshot,
-      DB_VALUES(db_text(api_configured_users(request)), db_number(change->removes), db_text(text)),
-      on_compared);
+  rights_preview(call, &acl_change_snapshot,
+                 DB_VALUES(db_text(api_configured_users(request)), db_number(change->removes),
+                           encode_entries(request, change)),
+                 on_compared);
 }
 
 /* ------------------------------------------------------------------ creating */
@@ -171,14 +187,21 @@ static const char *read_new_entries(struct api_call *call, struct buffer *entrie
   return entries->length ? problem : "An operation is required";
 }
 
+static void create_on_problems(struct request *request, const struct control_result *result) {
+  struct entry_change *change = request->state;
+  if (api_query_failed(api_call_of(request), result)) return;
+  change->problems = result->rows;
+  compare_rights(api_call_of(request), change);
+}
+
 static void create_acls(struct api_call *call) {
   struct entry_change *change = begin_change(call, false);
   const char *problem = read_new_entries(call, &change->keeping.entries);
   if (problem) {
-    acl_keeping_release(&change->keeping);
     reject_entry(call, problem);
   } else {
-    compare_rights(call, change);
+    request_query(&call->request, &new_acl_problems,
+                  DB_VALUES(encode_entries(&call->request, change)), create_on_problems);
   }
 }
 
@@ -211,9 +234,7 @@ static void list_on_rows(struct request *request, const struct control_result *r
     if (position < 0 || position >= limit) continue;
     struct buffer *body = &call->reply.body;
     begin_entry(body, &entries.items[i], position == 0);
-    append_problem(body, db_is_null(result->rows, (int)i, EXPLAINED_PROBLEM)
-                             ? acl_find_problem(request, &entries.items[i])
-                             : PQgetvalue(result->rows, (int)i, EXPLAINED_PROBLEM));
+    append_problem(request, &entries.items[i], result->rows, (int)i, EXPLAINED_PROBLEM);
     bool is_legacy = db_get_bool(result->rows, (int)i, EXPLAINED_IS_LEGACY);
     buffer_append_format(body, ",\"is_legacy\":%s}", is_legacy ? "true" : "false");
   }
@@ -229,9 +250,10 @@ static void delete_on_rows(struct request *request, const struct control_result 
   struct api_call *call = api_call_of(request);
   if (api_query_failed(call, result)) return;
   const struct acl_entries entries = acl_entries_listed(request, result);
+  const struct acl_filter *filter = request->state;
   struct entry_change *change = begin_change(call, true);
   for (size_t i = 0; i < entries.count; i++) {
-    if (!acl_filter_matches(request->state, &entries.items[i])) continue;
+    if (!acl_filter_matches(filter, &entries.items[i])) continue;
     buffer_append(&change->keeping.entries, &entries.items[i], sizeof *entries.items);
   }
   compare_rights(call, change);

@@ -158,6 +158,15 @@ static void write_sentence(struct buffer *out, const struct rights_difference *d
   }
   write_resources(out, difference);
   buffer_append_u8(out, '.');
+  for (size_t i = 0; i < difference->check_count; i++) {
+    enum operation operation = difference->checks[i]->operation;
+    if (operation == OPERATION_ALTER_CLUSTER && difference->is_gain) {
+      buffer_append_text(out, " It can then change all ACL entries and passwords.");
+    } else if (operation == OPERATION_DESCRIBE_TOPIC && !difference->is_gain &&
+               difference->check_count == 1) {
+      buffer_append_text(out, " Most clients need that to read or write.");
+    }
+  }
 }
 
 /* ------------------------------------------------------------------ JSON */

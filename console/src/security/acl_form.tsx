@@ -24,7 +24,7 @@ const choicesOf = (words: string[]) => words.map((word): Choice<string> => [word
 export const resourceTypes = choicesOf(Object.keys(operations));
 
 interface CreationPreview extends RightsPreview {
-  acls: { operation: string; problem: string | null }[];
+  acls: { operation: string; permission: string; problem: string | null }[];
 }
 
 export function CreateAcls({ principal }: { principal: string }): ReactNode {
@@ -58,7 +58,8 @@ export function CreateAcls({ principal }: { principal: string }): ReactNode {
   // The requested entries come before those that keep access.
   const requestedCount = entry.operation.split(',').length;
   const ineffective = preview.data?.acls.slice(0, requestedCount).filter(({ problem }) => problem) ?? [];
-  const keptCount = (preview.data?.acls.length ?? requestedCount) - requestedCount;
+  const further = preview.data?.acls.slice(requestedCount) ?? [];
+  const denyCount = further.filter(({ permission }) => permission === 'deny').length;
   const hasLosses = preview.data?.effects.some(({ kind }) => kind === 'loss');
 
   async function create() {
@@ -104,8 +105,11 @@ export function CreateAcls({ principal }: { principal: string }): ReactNode {
           {(hasLosses || form.keepsAccess) && (
             <Checkbox {...bind('keepsAccess')}>Keep this access, unless the entry denies it</Checkbox>
           )}
-          {keptCount > 0 && (
-            <p className="muted">That creates {plural(keptCount, 'further entry', 'further entries')}.</p>
+          {further.length > 0 && (
+            <p className="muted">
+              That creates {plural(further.length, 'further entry', 'further entries')}.
+              {denyCount > 0 && ` Of those, ${denyCount} deny what was closed already.`} The effects above remain.
+            </p>
           )}
         </>
       ) : (

@@ -51,13 +51,13 @@ function Rights({ permissions, kind }: { permissions: Bound<string[]>; kind: Bou
       <CheckList legend="Permissions" choices={permissionNames} {...permissions} />
       <p className="muted">A permission covers every such object that ACL entries have not closed.</p>
       <fieldset>
-        <legend>ACL entries count</legend>
+        <legend>Kind</legend>
         <div className="choices">
           <Radio group="kind" choice="acl" {...kind}>
-            Always (ACL user)
+            acl: ACL entries need no permission
           </Radio>
           <Radio group="kind" choice="permissions" {...kind}>
-            Only within the permissions
+            permissions: entries count only within them
           </Radio>
         </div>
       </fieldset>

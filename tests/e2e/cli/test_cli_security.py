@@ -91,6 +91,31 @@ def test_changes_of_rights_print_their_preview(secure, root):
     assert 'User "clerk" loses write and describe on topic "pay".' in errors_of("acl", "delete", *entry)
 
 
+def test_keeping_access_does_not_override_an_entry_inside_a_closed_prefix(secure, root):
+    ann = root.add_user("keeper", "--permissions", "topic.read")
+    for topic in "hr.closed", "hr.own", "hx":
+        root.succeed("topic", "create", topic)
+    create = "acl", "create", "--operation", "read", "--principal"
+    root.succeed(*create, "hr", "--topic", "hr.", "--prefixed")
+    root.succeed(*create, "keeper", "--topic", "hr.own")
+    root.succeed(*create, "other", "--topic", "h", "--prefixed", "--keep-access")
+    ann.succeed("consume", "hr.own", "-e")
+    ann.succeed("consume", "hx", "-e")
+    ann.fail("consume", "hr.closed", "-e")
+
+
+def test_an_entry_without_effect_on_a_role_is_marked(secure, root, new_name):
+    role = new_name().replace("-", "_")
+    create = "acl", "create", "--topic", role, "--principal", f"role:{role}", "--operation"
+    assert "the role does not exist" in root.succeed(*create, "read", "--dry-run")
+    sql(secure.dsn, f'CREATE ROLE "{role}" IN ROLE pgcursus_reader')
+    assert "the role is not a writer" in root.succeed(*create, "write", "--dry-run")
+    assert "NO EFFECT" not in root.succeed(*create, "read")
+    root.succeed(*create, "read", "--deny")
+    assert "a deny entry overrides it" in root.succeed("acl", "list", "--topic", role)
+    sql(secure.dsn, f'DROP ROLE "{role}"')
+
+
 def test_the_first_user_needs_the_database(secure):
     status, out, errors = run(secure, "user", "add", "first")
     assert (status, out) == (1, "") and "to create the first user, add --database" in errors
@@ -117,6 +142,7 @@ def test_the_first_user_needs_the_database(secure):
         (f"acl create --principal {'x' * 600} --topic t --operation read", 1, "at most 500 bytes"),
         ("acl create --principal x --operation read", 2, "a resource such as --topic"),
         ("acl create --principal x --operation read --topic t --group g", 2, "only one resource"),
+        ("acl create --principal x --topic * --prefixed --operation read", 1, 'invalid ACL prefix "*"'),
         ("acl list --operation reed", 1, 'invalid ACL operation "reed"'),
         ("acl delete --operation read", 1, "a principal or a resource name is required"),
         ("acl delete --principal x", 1, "no ACL entry matches"),

@@ -86,7 +86,7 @@ class Administrator:
     def make_random_change(self):
         count = len(self.entries())
         changes = [self.add_entry, self.add_entry_and_keep_access, self.delete_entry, self.change_user]
-        return self.generator.choices(changes, [4, 1 if count < 6 else 0, count, 4])[0]()
+        return self.generator.choices(changes, [4, 2 if count < 12 else 0, count, 4])[0]()
 
 
 def is_named(principal, entry_principal):
@@ -124,11 +124,11 @@ def observable_rows(rows, entries):
 
 
 def check_kept_access(entry, gained, lost):
-    """Only the entry's own principal may gain, or lose by a deny entry."""
+    """Only the entry's own principal may gain, or lose an existing resource by a deny entry."""
     for access in gained:
         assert entry["permission"] == "allow" and is_named(access.principal, entry["principal"]), access
     for access in lost:
-        if access.operation in ("read", "write"):
+        if access.operation in ("read", "write") and access.name in EXISTING.get(access.resource, ()):
             assert entry["permission"] == "deny" and is_named(access.principal, entry["principal"]), access
 
 

@@ -61,7 +61,7 @@ $$;
 
 -- show_acl_entries: list_acl_entries() for brokers, which cache the result and reload it on an `acls` notification.
 --
--- Returns:   is_legacy  as in the table; problem  why no request can match the entry, if _explains.
+-- Returns:   is_legacy  as in the table; problem  from entry_problem(), if _explains.
 -- Tables:    acl_entries (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_acl_entries(_explains boolean)
 RETURNS TABLE (
@@ -72,10 +72,54 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
-  SELECT a.*, CASE WHEN _explains THEN unmatchable_reason(a) END
+  SELECT a.*, CASE WHEN _explains THEN entry_problem(a) END
     FROM acl_entries a
    ORDER BY a.resource_type COLLATE "C", a.resource_name, a.pattern_type COLLATE "C", a.principal, a.host,
             a.operation COLLATE "C", a.permission COLLATE "C"
+$$;
+
+-- acl_entry_problems: returns entry_problem() for each element of an array of objects, which need not be stored.
+--
+-- Tables:    as entry_problem().
+CREATE OR REPLACE FUNCTION pgcursus_internal.acl_entry_problems(_entries jsonb)
+RETURNS SETOF text
+LANGUAGE sql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+  SELECT entry_problem(e) FROM jsonb_populate_recordset(NULL::acl_entries, _entries) e
+$$;
+
+-- entry_problem (private): tells why an entry has no effect on its principal, as far as that does not depend on a broker's users.
+--
+-- Tables:    acl_entries, pg_roles (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.entry_problem(_entry pgcursus_internal.acl_entries)
+RETURNS text
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _reason CONSTANT text := unmatchable_reason(_entry);
+  _role   CONSTANT name := substring(_entry.principal FROM '^User:role:(.*)$');
+BEGIN
+  IF _reason IS NOT NULL OR _role IS NULL THEN
+    RETURN _reason;
+  ELSIF pg_has_role(_role, current_user, 'USAGE') THEN
+    RETURN 'the role is an administrator';
+  ELSIF _entry.permission = 'deny' THEN
+    RETURN NULL;
+  ELSIF NOT entries_allow(
+          ARRAY(SELECT e FROM matching_acl_entries(_entry.resource_type, _entry.resource_name) e
+                 WHERE e.host = '*' AND (_entry.pattern_type = 'literal' OR e.pattern_type = 'prefixed' OR e.resource_name = '*')) || _entry,
+          _entry.operation, _role => _role) THEN
+    RETURN 'a deny entry overrides it';
+  END IF;
+  RETURN CASE WHEN _entry.operation = 'write' AND _entry.resource_type = 'topic' AND NOT EXISTS (
+                SELECT FROM pg_roles m
+                 WHERE pg_has_role(m.oid, _role, 'USAGE') AND NOT pg_has_role(m.oid, current_user, 'USAGE')
+                   AND has_function_privilege(m.oid, 'pgcursus_internal.enqueue_record'::regproc, 'EXECUTE'))
+              THEN 'the role is not a writer' END;
+END
 $$;
 
 -- unmatchable_reason (private): tells why no request can match an ACL entry; NULL if one can.
@@ -95,6 +139,7 @@ DECLARE
 BEGIN
   PERFORM check_acl_entry_can_match(_entry.resource_type, _entry.resource_name, _entry.principal, _entry.host);
   RETURN CASE
+    WHEN _entry.resource_name = '*' AND _entry.pattern_type = 'prefixed' THEN 'the prefix * is not a wildcard'
     WHEN _entry.operation <> ALL (_operations || text 'all')
          AND (_entry.permission = 'deny' OR _entry.operation NOT IN ('read', 'write', 'delete', 'alter'))  -- those imply describe
       THEN 'no request performs that operation on such a resource'
