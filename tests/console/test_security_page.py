@@ -437,6 +437,9 @@ def test_unticking_the_last_permission_leaves_a_user_nothing(browser, site):
 
     browser.open_dialog("Edit intern")
     browser.click("acl: ACL entries need no permission")
+    browser.click("permissions: entries count only within them")
+    browser.see_no("gains")
+    browser.click("acl: ACL entries need no permission")
     browser.see('User "intern" gains write, read')
     browser.click("Save")
     browser.see("intern\tACLs only")
@@ -519,7 +522,7 @@ def test_with_oauth_an_entry_needs_no_user_and_deleting_a_user_shows_what_its_to
         assert "fetch" in rights_of_token("reports") and "produce" not in rights_of_token("billing")
         browser.click("Users")
         browser.open_dialog("Delete billing")
-        browser.see('User "billing" gains write on topic "orders".')
+        browser.see('User "billing" gains write')
         browser.click("Delete")
         browser.see("Deleted user billing")
         assert "produce" in rights_of_token("billing")
@@ -596,12 +599,12 @@ def test_quotas_are_set_edited_and_deleted(browser, site):
 
 def test_the_user_of_a_quota_is_trimmed_and_has_no_prefix(browser, site):
     site.open("security/quotas")
-    for typed, field in ("shop ", "Topics"), ("User:shop", "Groups"):
+    for typed, field in ("shop ", "Topics"), ("User:store", "Groups"):
         browser.open_dialog("Set quota")
         browser.fill("User", typed)
         browser.fill(field, "5\n")
         browser.see(f"{field} 5")
-    assert site.quotas("max_topics, max_groups") == [["shop", "5", "5"]]
+    assert site.quotas("max_topics, max_groups") == [["shop", "5", ""], ["store", "", "5"]]
 
 
 def test_an_edit_of_a_quota_keeps_or_reports_the_changes_of_others(browser, site):

@@ -176,7 +176,7 @@ def test_a_topic_shows_its_size_and_charts(browser, start_broker, database):
     assert browser.run("return document.querySelectorAll('.plot .curve').length") == 3
     browser.check_page("topic")
     browser.resize(1280, 760)
-    browser.run("const now = Date.now; Date.now = () => now() + 44 * 60000")
+    sql(database, "UPDATE pgcursus_internal.record_batches SET appended_at = now() - interval '44 minutes'")
     browser.see("Last append\n44 minutes ago")
     assert browser.run(OVERFLOWING, ".tiles dd") == []
     browser.click("Records of partition 1")
