@@ -92,12 +92,11 @@ static bool is_denied_too_widely(const struct acl_keeping *keeping,
 static void narrow(struct acl_keeping *keeping, const char *principal) {
   struct acl_entry *entries = (struct acl_entry *)keeping->entries.data;
   size_t kept = keeping->requested_count;
-  char *named = memory_format("User:%s", principal);
+  struct slice named = slice_text(arena_format(keeping->arena, "User:%s", principal));
   for (size_t i = kept; i < keeping->entries.length / sizeof *entries; i++) {
-    if (!slice_equals_text(entries[i].parts[ACL_PART_PRINCIPAL], named))
+    if (slice_compare(entries[i].parts[ACL_PART_PRINCIPAL], named) != 0)
       entries[kept++] = entries[i];
   }
-  free(named);
   buffer_cut(&keeping->entries, kept * sizeof *entries);
   set_add(keeping->seen, memory_format("narrowed %s", principal));
   keeping->has_changed = true;

@@ -100,7 +100,7 @@ LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
   _reason CONSTANT text := unmatchable_reason(_entry);
-  _role   CONSTANT name := substring(_entry.principal FROM '^User:role:(.*)$');
+  _role   CONSTANT name := substring(_entry.principal FROM '^User:role:(.*)$')::name;
 BEGIN
   IF _reason IS NOT NULL OR _role IS NULL THEN
     RETURN _reason;
