@@ -1,6 +1,6 @@
 -- A user's kind is stored, and an allow entry takes nothing from its user. Existing users and entries keep their meaning.
 
-DROP FUNCTION IF EXISTS pgcursus.set_user, pgcursus.list_users, pgcursus_internal.set_user_as, pgcursus_internal.login_users,
+DROP FUNCTION IF EXISTS pgcursus.set_user, pgcursus_internal.set_user_as, pgcursus_internal.login_users,
   pgcursus_internal.save_user, pgcursus_internal.amend_user, pgcursus_internal.acl_entry_losses,
   pgcursus_internal.unprotected_resources;
 

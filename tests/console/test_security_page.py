@@ -443,7 +443,7 @@ def test_unticking_the_last_permission_leaves_a_user_nothing(browser, site):
     browser.see('User "intern" gains write, read')
     browser.click("Save")
     browser.see("intern\tACLs only")
-    assert site.sql("SELECT kind FROM pgcursus.list_users() WHERE principal = 'intern'") == [["acl"]]
+    assert site.sql("SELECT kind FROM pgcursus_internal.users WHERE principal = 'intern'") == [["acl"]]
     assert may(site, "intern", "orders") == "rw"
 
 

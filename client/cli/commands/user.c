@@ -387,16 +387,16 @@ int cmd_user_remove(struct cli *cli, int argc, char **argv) {
   return report_preview(cli, preview, is_dry_run, status);
 }
 
-/* Builds the response that GET /users would have without sasl_users. */
+/* Builds the response that GET /users would have without sasl_users and the kinds. */
 static int list_from_database(struct cli *cli, struct json_object **response) {
   int status;
   PGconn *database = database_connect(cli, &status);
   if (!database) return status;
-  PGresult *result = PQexec(
-      database,
-      "SELECT json_build_object('users', json_agg(u)) FROM (SELECT principal, permissions, kind,"
-      " 'database' AS source, to_char(changed_at AT TIME ZONE 'UTC',"
-      " 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"') AS changed_at FROM pgcursus.list_users()) u");
+  PGresult *result =
+      PQexec(database,
+             "SELECT json_build_object('users', json_agg(u)) FROM (SELECT principal, permissions,"
+             " 'database' AS source, to_char(changed_at AT TIME ZONE 'UTC',"
+             " 'YYYY-MM-DD\"T\"HH24:MI:SS\"Z\"') AS changed_at FROM pgcursus.list_users()) u");
   if (PQresultStatus(result) == PGRES_TUPLES_OK) {
     *response = json_scan_parse_own(slice_text(PQgetvalue(result, 0, 0)));
   } else {

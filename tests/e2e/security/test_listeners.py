@@ -224,6 +224,7 @@ def test_acls_and_the_audit_log_use_the_address_from_a_trusted_proxy(brokers, gu
     a = brokers[0]
     proxied, tls = address_of(a, "proxied"), ssl.create_default_context(cafile=ca.certificate)
     allow(a, guarded, "app", "198.51.100.7")
+    allow(a, guarded, "other", "*")  # this closes the topic to app's permissions
     with client_from(proxied, PROXY, header("2001:db8::7"), user="app") as client:
         wait_until(lambda: not may_publish(client, guarded), what="the ACL")
     for address, first, context in [

@@ -107,6 +107,8 @@ def observable_rows(rows, entries):
     for row in rows:
         principal, resource = row["principal"].removeprefix("User:"), row["resource"]
         is_role = principal.startswith("role:")
+        if not is_role and principal not in USERS:
+            continue
         if (
             row["operation"] not in (tried_by_roles if is_role else tried).get(resource, ())
             or row["host"] == "10.0.0.0/8"
