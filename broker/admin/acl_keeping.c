@@ -3,8 +3,12 @@
 #include <json-c/json.h>
 #include <string.h>
 
-static const struct acl_entry *requested(const struct acl_keeping *keeping, size_t index) {
+static const struct acl_entry *entry_at(const struct acl_keeping *keeping, size_t index) {
   return (const struct acl_entry *)keeping->entries.data + index;
+}
+
+static size_t count_entries(const struct acl_keeping *keeping) {
+  return keeping->entries.length / sizeof(struct acl_entry);
 }
 
 /* The sets are objects whose keys are texts from memory_format(), which these functions free. */
@@ -22,12 +26,6 @@ static bool set_add(struct json_object *set, char *key) {
   return json_object_object_length(set) > before;
 }
 
-static char *key_of(const char *permission, const char *principal, const char *operation,
-                    struct slice pattern, struct slice name) {
-  return memory_format("%s %s %.*s %zu %s %.*s", permission, operation, SLICE_PRINT(pattern),
-                       strlen(principal), principal, SLICE_PRINT(name));
-}
-
 static const char *name_at(const struct rights_probe *probe, size_t index) {
   return json_object_get_string(json_object_array_get_idx(probe->names, index));
 }
@@ -40,10 +38,12 @@ static char *acl_name_at(const struct rights_probe *probe, size_t index) {
 /* Adds an entry for any host and the requested type of resource, unless it was added before. */
 static void add(struct acl_keeping *keeping, const char *permission, const char *principal,
                 const char *operation, struct slice pattern, struct slice name) {
-  if (!set_add(keeping->seen, key_of(permission, principal, operation, pattern, name))) return;
+  char *key = memory_format("%s %s %.*s %zu %s %.*s", permission, operation, SLICE_PRINT(pattern),
+                            strlen(principal), principal, SLICE_PRINT(name));
+  if (!set_add(keeping->seen, key)) return;
   keeping->has_changed = true;
   const struct acl_entry entry = {
-      {[ACL_PART_RESOURCE] = requested(keeping, 0)->parts[ACL_PART_RESOURCE],
+      {[ACL_PART_RESOURCE] = entry_at(keeping, 0)->parts[ACL_PART_RESOURCE],
        [ACL_PART_NAME] = arena_copy(keeping->arena, name),
        [ACL_PART_PATTERN] = pattern,
        [ACL_PART_PRINCIPAL] = slice_text(arena_format(keeping->arena, "User:%s", principal)),
@@ -58,7 +58,7 @@ static void add(struct acl_keeping *keeping, const char *permission, const char 
 static bool is_denied_on_purpose(const struct acl_keeping *keeping, const char *principal,
                                  const char *operation) {
   for (size_t i = 0; i < keeping->requested_count; i++) {
-    const struct slice *parts = requested(keeping, i)->parts;
+    const struct slice *parts = entry_at(keeping, i)->parts;
     struct slice named = parts[ACL_PART_PRINCIPAL];
     named = slice_of(named.data + strlen("User:"), named.length - strlen("User:"));
     if (slice_equals_text(parts[ACL_PART_PERMISSION], "deny") &&
@@ -72,20 +72,35 @@ static bool is_denied_on_purpose(const struct acl_keeping *keeping, const char *
   return false;
 }
 
-/* Whether a prefix that has been denied to keep it closed also covers a name in this loss. */
-static bool is_denied_too_widely(const struct acl_keeping *keeping,
-                                 const struct rights_difference *loss, const char *operation) {
+static bool covers_some(const struct acl_entry *entry, const struct rights_difference *loss) {
+  bool is_prefix = slice_equals_text(entry->parts[ACL_PART_PATTERN], "prefixed");
   bool is_covered = false;
-  for (size_t i = 0; i < loss->probe_count; i++) {
+  for (size_t i = 0; i < loss->probe_count && !is_covered; i++) {
     char *name = acl_name_at(loss->probes[i], 0);
-    for (size_t length = 1; length <= strlen(name); length++) {
-      is_covered |=
-          set_has(keeping->seen, key_of("deny", loss->principal, operation, slice_text("prefixed"),
-                                        slice_of((const uint8_t *)name, length)));
-    }
+    is_covered = is_prefix ? slice_starts_with(slice_text(name), entry->parts[ACL_PART_NAME])
+                           : slice_compare(slice_text(name), entry->parts[ACL_PART_NAME]) == 0;
     free(name);
   }
   return is_covered;
+}
+
+/* Returns the principal of a further deny entry that may have caused a loss, or NULL. The entry of
+ * a database role also applies to its members. */
+static const char *find_wide_denial(const struct acl_keeping *keeping,
+                                    const struct rights_difference *loss, const char *operation) {
+  for (size_t i = keeping->requested_count; i < count_entries(keeping); i++) {
+    const struct acl_entry *entry = entry_at(keeping, i);
+    const char *principal = (const char *)entry->parts[ACL_PART_PRINCIPAL].data + strlen("User:");
+    bool are_roles =
+        strncmp(principal, "role:", 5) == 0 && strncmp(loss->principal, "role:", 5) == 0;
+    if ((are_roles || strcmp(principal, loss->principal) == 0) &&
+        slice_equals_text(entry->parts[ACL_PART_PERMISSION], "deny") &&
+        slice_equals_text(entry->parts[ACL_PART_OPERATION], operation) &&
+        covers_some(entry, loss)) {
+      return principal;
+    }
+  }
+  return nullptr;
 }
 
 /* Withdraws the entries that a principal has got. The next comparison finds its losses again. */
@@ -93,7 +108,7 @@ static void narrow(struct acl_keeping *keeping, const char *principal) {
   struct acl_entry *entries = (struct acl_entry *)keeping->entries.data;
   size_t kept = keeping->requested_count;
   struct slice named = slice_text(arena_format(keeping->arena, "User:%s", principal));
-  for (size_t i = kept; i < keeping->entries.length / sizeof *entries; i++) {
+  for (size_t i = kept; i < count_entries(keeping); i++) {
     if (slice_compare(entries[i].parts[ACL_PART_PRINCIPAL], named) != 0)
       entries[kept++] = entries[i];
   }
@@ -108,7 +123,7 @@ static bool keep(struct acl_keeping *keeping, const struct rights_difference *lo
   const char *principal = loss->principal;
   if (is_denied_on_purpose(keeping, principal, operation)) return false;
   if (!set_has(keeping->seen, memory_format("narrowed %s", principal))) {
-    const struct acl_entry first = *requested(keeping, 0);
+    const struct acl_entry first = *entry_at(keeping, 0);
     add(keeping, "allow", principal, operation, first.parts[ACL_PART_PATTERN],
         first.parts[ACL_PART_NAME]);
     set_add(keeping->seen, memory_format("kept %s", principal));
@@ -132,7 +147,7 @@ static void undo_loss(struct acl_keeping *keeping, const struct rights_differenc
     keep(keeping, loss, "all");
     return;
   }
-  bool names_subjects = slice_starts_with(requested(keeping, 0)->parts[ACL_PART_NAME],
+  bool names_subjects = slice_starts_with(entry_at(keeping, 0)->parts[ACL_PART_NAME],
                                           slice_text(resource_namings[ON_SUBJECT].prefix));
   for (size_t i = 0; i < loss->check_count; i++) {
     const struct rights_check *check = loss->checks[i];
@@ -191,7 +206,8 @@ static void handle_gain(struct acl_keeping *keeping, const struct rights_differe
     if (is_first) {
       set_add(keeping->intended, key);
     } else if (!set_has(keeping->intended, key) &&
-               set_has(keeping->seen, memory_format("kept %s", gain->principal))) {
+               set_has(keeping->seen, memory_format("kept %s", gain->principal)) &&
+               !set_has(keeping->seen, memory_format("narrowed %s", gain->principal))) {
       undo_gain(keeping, gain, check->label);
     }
   }
@@ -203,11 +219,10 @@ static void handle_gain(struct acl_keeping *keeping, const struct rights_differe
 static bool narrow_where_needed(struct acl_keeping *keeping, const struct rights_diff *diff) {
   for (const struct rights_difference *each = diff->differences; each; each = each->next) {
     for (size_t i = 0; i < each->check_count && !each->is_gain; i++) {
-      if (!set_has(keeping->seen, memory_format("narrowed %s", each->principal)) &&
-          is_denied_too_widely(keeping, each, each->checks[i]->label) &&
-          !is_denied_on_purpose(keeping, each->principal, each->checks[i]->label)) {
-        narrow(keeping, each->principal);
-      }
+      const char *operation = each->checks[i]->label;
+      if (is_denied_on_purpose(keeping, each->principal, operation)) continue;
+      const char *principal = find_wide_denial(keeping, each, operation);
+      if (principal) narrow(keeping, principal);
     }
   }
   return keeping->has_changed;
@@ -216,13 +231,13 @@ static bool narrow_where_needed(struct acl_keeping *keeping, const struct rights
 bool acl_keeping_extend(struct acl_keeping *keeping, const struct rights_diff *diff) {
   bool is_first = keeping->seen == nullptr;
   if (is_first) {
-    keeping->requested_count = keeping->entries.length / sizeof(struct acl_entry);
+    keeping->requested_count = count_entries(keeping);
     keeping->seen = json_object_new_object();
     keeping->intended = json_object_new_object();
   }
   keeping->has_changed = false;
   if (!is_first && narrow_where_needed(keeping, diff)) return true;
-  struct slice type = requested(keeping, 0)->parts[ACL_PART_RESOURCE];
+  struct slice type = entry_at(keeping, 0)->parts[ACL_PART_RESOURCE];
   for (const struct rights_difference *each = diff->differences; each; each = each->next) {
     /* A group or a subject also depends on topics, and follows once those are put right. */
     if (!slice_equals_text(type,
