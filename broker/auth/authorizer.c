@@ -27,12 +27,13 @@ struct actor authorizer_make_actor(const struct acls *acls, const struct identit
 
 struct actor authorizer_find_actor(const struct users *users, const struct acls *acls,
                                    const struct identity *identity) {
-  struct actor nobody = {.kind = ACTOR_UNAUTHENTICATED, .identity = identity, .acls = acls};
-  if (identity == NULL) return nobody;
+  struct actor unauthenticated = {
+      .kind = ACTOR_UNAUTHENTICATED, .identity = identity, .acls = acls};
+  if (identity == NULL) return unauthenticated;
   const char *user =
       users_is_revoked(users, identity) ? NULL : users_acting_for(users, identity->principal);
   if (!users_must_log_in(users)) return authorizer_make_actor(acls, identity, user, NULL);
-  if (identity->principal == NULL) return nobody;
+  if (identity->principal == NULL) return unauthenticated;
   struct user_rights rights;
   bool is_user = user && users_find(users, slice_text(user), &rights);
   if (user && identity_is_external(identity)) {
