@@ -253,30 +253,49 @@ static void move_queues(struct append_connection *from, struct append_connection
 /* The estimate falls at once and rises slowly. It thus follows the disk, the network and the
  * standbys, and not a shortage of CPU time, which sharing relieves. */
 void append_note_commit(struct append_connection *conn) {
-  int64_t *estimate_us = &conn->append->transaction_us[conn->waits_for_replicas];
-  int64_t duration_us = clock_monotonic_us() - conn->sent_at_us;
+  struct append *append = conn->append;
+  int64_t *estimate_us = &append->transaction_us[conn->waits_for_replicas];
+  int64_t now_us = clock_monotonic_us();
+  int64_t duration_us = now_us - conn->sent_at_us;
   int64_t ceiling_us = *estimate_us + QUICK_TRANSACTION_US / 16;
   *estimate_us = duration_us < ceiling_us ? duration_us : ceiling_us;
+  gather_note_commit(&append->gather, append->pending,
+                     duration_us < QUICK_TRANSACTION_US ? duration_us : QUICK_TRANSACTION_US,
+                     now_us);
+}
+
+/* Whether a wait of one transaction is too short to matter. */
+static bool is_quick(const struct append_connection *conn) {
+  return conn->append->transaction_us[conn->waits_for_replicas] < QUICK_TRANSACTION_US &&
+         !conn->is_bulk;
+}
+
+/* Whether the connection waits for the clients of the last commit; see gather.h. */
+static bool awaits_clients(struct append_connection *conn) {
+  int64_t wait_us = gather_wait_us(&conn->append->gather, clock_monotonic_us());
+  if (wait_us == 0 || !is_quick(conn)) return false;
+  schedule_sweep(conn->append, wait_us);
+  return true;
 }
 
 /* Waiting for another connection saves a commit, and delays the items by up to one transaction.
  * Under light load, latency matters more. A slow round trip to the standbys is never added. */
 static bool may_wait_for_peer(const struct append_connection *conn) {
   const struct append *append = conn->append;
-  bool is_quick = append->transaction_us[conn->waits_for_replicas] < QUICK_TRANSACTION_US;
-  if (is_quick && !conn->is_bulk) return append->pending >= SHARED_ITEMS_IF_QUICK;
+  if (is_quick(conn)) return append->pending >= SHARED_ITEMS_IF_QUICK;
   return append->pending >= SHARED_ITEMS && !conn->waits_for_replicas;
 }
 
 /* With many small appends, one transaction at a time carries the items of all connections of one
  * durability level, because a commit costs more than a record. The sending connection owns the
  * borrowed queues until its transaction ends, so a partition is never in two transactions at once.
- * Returns true if this connection has handed its queues to a busy one. */
+ * Returns true if this connection waits, or has handed its queues to a busy one. */
 static bool share_transaction(struct append_connection *conn) {
   struct append *append = conn->append;
   struct room room = {.bytes = SHARED_BYTES, .locks = SHARED_PARTITIONS};
   conn->is_shared = !conn->is_express && take_shares(conn, &room);
   if (!conn->is_shared) return false;
+  if (awaits_clients(conn)) return true;
   unsigned count = append->options.connections;
   struct append_connection *peers = &append->connections[conn->waits_for_replicas ? count : 0];
   bool may_wait = may_wait_for_peer(conn);
@@ -438,6 +457,7 @@ void append_submit(struct append *append, struct append_item *items) {
     order_put(&append->order, awaited ? awaited : &append_home(append, &key)->queues, &key, item);
     append->pending++;
   }
+  gather_note_arrival(&append->gather, append->pending, clock_monotonic_us());
   deferred_schedule(&append->deferred);
 }
 

@@ -8,6 +8,7 @@
 #include "db/connection.h"
 #include "log/append/append.h"
 #include "log/append/append_batch.h"
+#include "log/append/gather.h"
 #include "log/append/order.h"
 
 struct append_busy;
@@ -49,6 +50,7 @@ struct append {
   struct renewal *renewals; /* utlist: topics being reloaded */
   unsigned pending;
   int64_t transaction_us[2]; /* how long a shared transaction takes, by `waits_for_replicas` */
+  struct gather gather;
   uint64_t arrivals;
   uint64_t batch_count;
   struct deferred deferred; /* batches the items of one loop iteration */
@@ -79,7 +81,7 @@ void append_requeue(struct append *append, struct append_item *item);
 /* Moves the items that can be sent together from the connection's queues to its batch. */
 void append_fill_batch(struct append_connection *conn);
 
-/* Updates `transaction_us` after a shared transaction has committed. */
+/* Updates `transaction_us` and `gather` after a shared transaction has committed. */
 void append_note_commit(struct append_connection *conn);
 
 void append_complete(struct append *append, struct append_item *item,
