@@ -73,6 +73,17 @@ CREATE FUNCTION public.batch(_fields jsonb DEFAULT '{}') RETURNS append_request 
     "require_isr": true, "min_insync": 1, "is_strict": false, "is_kafka_batch": true, "follows_failure": false}' || _fields)
 $$;
 
+-- append_many() of a new producer's first batch, and another one.
+CREATE FUNCTION public.append_run_of_two(_producer text) RETURNS SETOF append_result LANGUAGE plpgsql AS $$
+BEGIN
+  RETURN QUERY SELECT * FROM append_many(
+    ARRAY[batch(jsonb_build_object('producer_id', _producer) || '{"run_number": 1, "offset_delta": 0, "run_bytes": 1,
+                "idempotent": true, "producer_epoch": 1, "first_sequence": 1, "last_sequence": 1}'),
+          batch('{"run_number": 1, "offset_delta": 1, "run_bytes": 2}')],
+    ARRAY[ROW(log('records'), NULL, 0, false, true, 1, 1, '{1}')::append_run]);
+END
+$$;
+
 CREATE FUNCTION public.transactional_batch(_id text, _producer bigint, _epoch bigint) RETURNS append_request
 LANGUAGE sql AS $$
   SELECT batch(jsonb_build_object('transactional_id', _id, 'producer_id', _producer, 'producer_epoch', _epoch,

@@ -220,6 +220,7 @@ void append_batch_reset(struct append_batch *batch) {
     free(batch->rows[i].event_results);
     free(batch->rows[i].reason);
     db_array_release(&batch->rows[i].requests);
+    db_array_release(&batch->rows[i].runs);
     db_array_release(&batch->rows[i].client_sequences);
     db_array_release(&batch->rows[i].append_ids);
     db_array_release(&batch->rows[i].follows);

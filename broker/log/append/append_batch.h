@@ -11,7 +11,7 @@
 #include "db/values.h"
 #include "log/append/append.h"
 
-#define APPEND_PARAMETERS 37 /* the attributes of the SQL type append_request */
+#define APPEND_PARAMETERS 42 /* the attributes of the SQL type append_request */
 
 enum append_statement {
   STATEMENT_APPEND,
@@ -35,6 +35,14 @@ struct event_result {
   int64_t value;
 };
 
+/* The place of a row in its run: the last attributes of the SQL type append_request. */
+struct run_place {
+  int32_t run_number; /* from 1; 0: the row is in no run */
+  int32_t offset_delta;
+  int64_t bytes, timestamp;
+  bool has_append_time;
+};
+
 /* One row to insert, for one item or for several merged ones. */
 struct append_row {
   struct columns *columns;
@@ -42,9 +50,10 @@ struct append_row {
   unsigned first_item; /* index into the batch's items */
   unsigned item_count; /* 0 for the second and later rows of an item */
   unsigned call;       /* index into the batch's calls; consecutive rows may share one */
-  union db_scalar scalars[18];
+  struct run_place place;
+  union db_scalar scalars[23];
   struct db_parameter parameters[APPEND_PARAMETERS];
-  struct db_array requests; /* in the first row of a call that takes an array of rows */
+  struct db_array requests, runs; /* in the first row of a call that takes an array of rows */
   struct db_array client_sequences, append_ids, follows; /* one element for each item */
   /* result of the call */
   bool has_result;
@@ -125,6 +134,18 @@ struct append_rows {
 
 /* Returns the rows of a call. The count is 0 if there is no such call. */
 struct append_rows append_call_rows(const struct append_batch *batch, unsigned call);
+
+/* ---- runs (append_runs.c) ---- */
+
+static inline const struct append_item *append_row_item(const struct append_batch *batch,
+                                                        unsigned row) {
+  return batch->items[batch->rows[row].first_item];
+}
+
+/* Groups the rows from `first` on into the runs of one call of append_many(). It sets their places,
+ * and encodes the runs in the first row. Returns the number of rows, which is 0 if the first cannot
+ * be part of a run. */
+unsigned append_runs_encode(struct append_batch *batch, unsigned first, int min_insync_replicas);
 
 /* ---- events (append_event.c) ---- */
 

@@ -1,13 +1,13 @@
 /* Handles partitions that are locked by another transaction: an application's that called
- * publish_now(), or another broker's batch.
+ * publish_now(), or a slow batch of another broker.
  *
- * A normal append connection never waits for a partition lock, because that would block its other
- * partitions. The queue moves to a wait list here instead. A few dedicated connections each wait
- * for one partition in PostgreSQL's lock queue, which is fair under contention. Once it has the
- * lock, such a connection sends that partition's items together with those of recently blocked
- * partitions, which were usually blocked by the same batch of another broker. The remaining
- * partitions are polled with a single statement and return to their normal connections when they
- * are unlocked. */
+ * A normal append connection waits only briefly for a partition lock (try_lock_partition()),
+ * because that blocks its other partitions. The queue moves to a wait list here instead. A few
+ * dedicated connections each wait for one partition in PostgreSQL's lock queue, which is fair under
+ * contention. Once it has the lock, such a connection sends that partition's items together with
+ * those of recently blocked partitions, which were usually blocked by the same batch of another
+ * broker. The remaining partitions are polled with a single statement and return to their normal
+ * connections when they are unlocked. */
 #include <assert.h>
 #include <stddef.h>
 #include <stdio.h>
@@ -144,6 +144,14 @@ static void append_busy_on_wait_result(struct db_batch *transaction, unsigned ca
   waiter->was_free = !is_release && db_get_bool(result, 0, 0);
 }
 
+/* Whether the queue's partition follows the locked one in the lock order. Waiting for an earlier
+ * one could deadlock with another broker, until both have given up. */
+static bool follows_lock(const struct order_queue *queue, const struct append_lock *lock) {
+  const struct append_item *item = queue->head;
+  return item->log_id > lock->log_id ||
+         (item->log_id == lock->log_id && item->partition > lock->partition);
+}
+
 /* Adds the recently blocked queues, which are at the end of the wait list. */
 static void add_recently_blocked(struct waiter *waiter) {
   struct order_list *queues = &waiter->conn.queues, *wait_list = &waiter->busy->wait_list;
@@ -154,7 +162,8 @@ static void add_recently_blocked(struct waiter *waiter) {
   for (queue = wait_list->head ? wait_list->head->prev : NULL; count > 0; count--, queue = before) {
     before = queue->prev;
     if (!is_recently_blocked(queue, now_us)) break;
-    if (queue->key.wait_for_replicas == waiter->conn.waits_for_replicas) order_move(queue, queues);
+    if (queue->key.wait_for_replicas != waiter->conn.waits_for_replicas) continue;
+    if (follows_lock(queue, &waiter->lock)) order_move(queue, queues);
   }
 }
 

@@ -3,12 +3,8 @@
 #include "base/memory.h"
 #include "log/append/append_batch.h"
 
-/* A row joins a call of append_many() only up to this size, because PostgreSQL copies it several
- * times. The limit on a call keeps it within work_mem. */
-#define MAX_GROUPED_ROW_BYTES (128u << 10)
-#define MAX_CALL_BYTES (1u << 20)
 /* For fewer rows, append() is cheaper. */
-#define MIN_CALL_ROWS 3u
+#define MIN_CALL_ROWS 2u
 
 /* The attributes of the SQL type append_request that are also arguments of append(). */
 #define APPEND_TYPES                                                                            \
@@ -18,7 +14,8 @@
       DB_TEXT_ARRAY, DB_TEXT_ARRAY, DB_BYTEA_ARRAY, DB_INT8, DB_BOOL, DB_INT4, DB_BOOL,         \
       DB_INT8_ARRAY, DB_BYTEA, DB_INT8, DB_INT4_ARRAY
 
-static const Oid request_types[APPEND_PARAMETERS] = {APPEND_TYPES, DB_TEXT, DB_BOOL, DB_INT8};
+static const Oid request_types[APPEND_PARAMETERS] = {
+    APPEND_TYPES, DB_TEXT, DB_BOOL, DB_INT8, DB_INT4, DB_INT4, DB_INT8, DB_INT8, DB_BOOL};
 
 #define RESULT(details)                                                                   \
   "SELECT status, base_offset, last_offset, appended_count, appended_at, current_value, " \
@@ -41,14 +38,16 @@ const struct db_statement append_statements[APPEND_STATEMENT_COUNT] = {
          " _packed_timestamp => $33, _timestamp_starts => $34)",
          .types = {APPEND_TYPES}},
     [STATEMENT_APPEND_MANY] = {.name = "append_many",
-                               .sql = APPEND_RESULT "unnest(pgcursus_internal.append_many($1))",
-                               .types = {DB_INFERRED}},
+                               .sql = APPEND_RESULT "pgcursus_internal.append_many($1,$2)",
+                               .types = {DB_INFERRED, DB_INFERRED}},
     [STATEMENT_APPEND_IN_TRANSACTIONS] = {.name = "append_in_transactions",
                                           .sql = APPEND_RESULT
-                                          "unnest(pgcursus_internal.append_in_transactions($1))",
-                                          .types = {DB_INFERRED}},
-    [STATEMENT_NOTE_STANDBYS] = {.name = "begin_durable_appends",
-                                 .sql = "SELECT pgcursus_internal.begin_durable_appends()"},
+                                          "unnest(pgcursus_internal.append_in_transactions($1,$2))",
+                                          .types = {DB_INFERRED, DB_INFERRED}},
+    [STATEMENT_NOTE_STANDBYS] =
+        {.name = "begin_durable_appends",
+         .sql = "SELECT CASE current_setting('synchronous_standby_names') WHEN ''"
+                " THEN true ELSE pgcursus_internal.begin_durable_appends() END"},
     [STATEMENT_APPEND_TRANSACTIONAL] =
         {.name = "append_transactional",
          .sql = APPEND_RESULT
@@ -136,6 +135,11 @@ static void encode_row(struct append_row *row, const struct append_item *item,
   *p++ = item->transactional_id.length ? db_bytes(item->transactional_id) : db_null();
   *p++ = db_bool(s++, item->may_begin);
   *p++ = db_null(); /* transaction_id */
+  *p++ = db_int4(s++, row->place.run_number);
+  *p++ = db_int4(s++, row->place.offset_delta);
+  *p++ = db_int8(s++, row->place.bytes);
+  *p++ = db_int8(s++, row->place.timestamp);
+  *p++ = db_bool(s++, row->place.has_append_time);
 }
 
 static void encode_transactional_row(struct append_row *row, struct append_item *const *items,
@@ -171,30 +175,10 @@ static void encode_transactional_row(struct append_row *row, struct append_item 
 
 /* ------------------------------------------------------------------ calls */
 
-static const struct append_item *item_of(const struct append_batch *batch, unsigned row) {
-  return batch->items[batch->rows[row].first_item];
-}
-
-static bool is_request(const struct append_item *item) {
-  return !item->transaction && !append_item_is_event(item);
-}
-
-/* Counts the rows from `first` on that can share a call; at least 1. */
-static unsigned count_call_rows(const struct append_batch *batch, unsigned first) {
-  size_t total = 0;
-  unsigned end = first;
-  for (; end < batch->row_count && is_request(item_of(batch, end)); end++) {
-    size_t bytes = append_row_bytes(batch->rows[end].columns);
-    total += bytes;
-    if (bytes > MAX_GROUPED_ROW_BYTES || total > MAX_CALL_BYTES) break;
-  }
-  return end > first ? end - first : 1;
-}
-
 static bool has_transactional_row(const struct append_batch *batch, unsigned first,
                                   unsigned count) {
   for (unsigned i = first; i < first + count; i++) {
-    if (item_of(batch, i)->transactional_id.length) return true;
+    if (append_row_item(batch, i)->transactional_id.length) return true;
   }
   return false;
 }
@@ -205,7 +189,7 @@ static void add_call(struct append_batch *batch, enum append_statement statement
       (struct db_call){.statement = statement, .parameters = parameters};
 }
 
-/* Adds a call whose one parameter is an array with an append_request for each row. */
+/* Adds a call with two parameters: an append_request for each row, and their runs. */
 static void add_array_call(struct append_batch *batch, enum append_statement statement,
                            struct append_row *rows, unsigned count, int min_insync_replicas) {
   db_array_begin(&rows->requests, DB_USER_TYPE);
@@ -215,6 +199,7 @@ static void add_array_call(struct append_batch *batch, enum append_statement sta
     db_array_add_row(&rows->requests, request_types, rows[i].parameters, APPEND_PARAMETERS);
   }
   rows->parameters[0] = db_array_parameter(&rows->requests);
+  rows->parameters[1] = db_array_parameter(&rows->runs);
   add_call(batch, statement, rows->parameters);
 }
 
@@ -249,13 +234,16 @@ void append_call_encode(struct append_batch *batch, const struct append_lock *lo
   batch->first_row_call = batch->call_count;
   for (unsigned first = 0, count; first < batch->row_count; first += count) {
     struct append_row *rows = &batch->rows[first];
-    count = count_call_rows(batch, first);
+    count = append_runs_encode(batch, first, min_insync_replicas);
+    if (count < MIN_CALL_ROWS) {
+      count = 1;
+      db_array_begin(&rows->runs, DB_USER_TYPE);
+    }
     if (has_transactional_row(batch, first, count)) {
       add_array_call(batch, STATEMENT_APPEND_IN_TRANSACTIONS, rows, count, min_insync_replicas);
     } else if (count >= MIN_CALL_ROWS) {
       add_array_call(batch, STATEMENT_APPEND_MANY, rows, count, min_insync_replicas);
     } else {
-      count = 1;
       add_row_call(batch, rows, min_insync_replicas);
     }
   }

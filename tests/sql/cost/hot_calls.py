@@ -214,7 +214,7 @@ BROKER_CALLS = {
         "* FROM append(:records, NULL, 0, 1, 1, true, false, 1, false, unique_name(), 1, 1, 1, '{v}')"
         " WHERE status = 'appended'"
     ),
-    "append_many": Call("* FROM unnest(append_many(ARRAY[batch(), batch()])) WHERE status = 'appended'"),
+    "append_many": Call("* FROM append_run_of_two(unique_name()) WHERE status = 'appended'"),
     "append_events": Call(
         "* FROM append_events(:events, NULL, 0, false, 1, '{long}', '{$1}', '{v}', '{changed}', '{1}', '{\"\"}',"
         " NULL, NULL, NULL, NULL, NULL) WHERE appended_count = 1",

@@ -126,9 +126,8 @@ static void the_last_offset_is_that_of_the_last_record_that_was_appended(void **
   for (unsigned i = 0; i < 3; i++) {
     struct publish *rows = submit(several_rows(0));
     run_iteration();
-    PGresult *results[2] = {append_result_row(cases[i][0], 10, 1),
-                            append_result_row(cases[i][1], 20, 1)};
-    db_fixture_commit(current_connection, results, 2);
+    PGresult *result = add_append_result(append_result_row(cases[i][0], 10, 1), cases[i][1], 20, 1);
+    db_fixture_commit(current_connection, &result, 1);
     assert_completed(rows, i == 2 ? APPEND_DUPLICATE : APPEND_APPENDED);
     assert_int_equal(rows->last_offset, i == 0 ? 10 : 20);
   }
@@ -138,9 +137,7 @@ static void an_item_that_was_appended_in_part_is_not_acknowledged(void **state) 
   (void)state;
   struct publish *rows = submit(several_rows(0));
   run_iteration();
-  PGresult *results[2] = {append_result_row("appended", 10, 1),
-                          append_result_row("transaction_locked", 0, 0)};
-  db_fixture_commit(current_connection, results, 2);
+  commit_with((const char *[]){"appended", "transaction_locked"});
   assert_completed(rows, APPEND_FAILED);
 }
 
@@ -508,13 +505,14 @@ static void a_call_without_a_result_fails(void **state) {
 
 static void the_other_items_of_a_failed_batch_are_retried(void **state) {
   (void)state;
-  for (int32_t i = 0; i < 2; i++) submit(idempotent(i));
+  submit(idempotent(0));
+  submit(idempotent(1));
   run_iteration();
-  db_fixture_fail(current_connection, 1, "22003", "out of range", "");
+  db_fixture_fail(current_connection, 0, "22003", "out of range", "");
+  commit(); /* the items of that call are sent one by one */
+  db_fixture_fail(current_connection, 0, "22003", "out of range", "");
   assert_completed(&publishes[1], APPEND_FAILED);
   assert_string_equal(publishes[1].reason, "out of range");
-  assert_int_equal(completions, 1);
-  commit();
   assert_completed(&publishes[0], APPEND_APPENDED);
 }
 
@@ -590,10 +588,10 @@ static void a_conflicting_item_is_retried_alone_a_bounded_number_of_times(void *
   (void)state;
   struct publish *before = submit(plain(0)), *publish = submit(plain(1));
   run_iteration();
-  db_fixture_fail(current_connection, 1, "40001", "m", "");
+  db_fixture_fail(current_connection, 0, "40001", "m", "");
   commit();
   assert_completed(before, APPEND_APPENDED);
-  for (unsigned i = 0; i < 8; i++) {
+  for (unsigned i = 0; i < 9; i++) {
     assert_int_equal(rows_in_flight(), 1);
     db_fixture_fail(current_connection, 0, i % 2 ? "40001" : "40P01", "m", "");
     assert_int_equal(publish->completions, 0);

@@ -61,7 +61,6 @@ static void items_are_sorted_by_log_partition_and_arrival(void **state) {
     add((int64_t)noise_below(&noise, 3), (int32_t)noise_below(&noise, 3), row);
   }
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.call_count, 1);
   for (unsigned i = 1; i < MAX_ITEMS; i++) {
     const struct append_item *before = current_batch.items[i - 1], *item = current_batch.items[i];
     if (before->log_id == item->log_id && before->partition == item->partition) {
@@ -211,7 +210,7 @@ static void a_shared_row_stays_within_its_records(void **state) {
   add(1, 0, plain_row("x"));
   add(1, 0, plain_row("x"));
   append_batch_encode(&current_batch, NULL, false, 1);
-  assert_int_equal(current_batch.call_count, 2);
+  assert_int_equal(current_batch.row_count, 2);
   assert_int_equal(number(0, RECORDS), COLUMNS_ROW_RECORDS);
 }
 
@@ -269,7 +268,7 @@ static void small_rows_share_a_call_and_a_large_one_divides_it(void **state) {
   (void)state;
   for (int32_t i = 0; i < 9; i++) add(1, i, row_of_size(1, i == 3 || i == 6 ? 200000 : 1));
   append_batch_encode(&current_batch, NULL, false, 1);
-  static const unsigned calls[] = {0, 0, 0, 1, 2, 3, 4, 5, 6};
+  static const unsigned calls[] = {0, 0, 0, 1, 2, 2, 3, 4, 4};
   for (unsigned i = 0; i < 9; i++) {
     assert_int_equal(current_batch.rows[i].call, calls[i]);
     assert_int_equal(number(i, PARTITION), i);
@@ -291,10 +290,9 @@ static void standbys_are_checked_before_the_first_row(void **state) {
   (void)state;
   for (int32_t i = 0; i < 2; i++) add(1, i, plain_row("x"));
   append_batch_encode(&current_batch, NULL, true, 1);
-  assert_int_equal(current_batch.call_count, 3);
+  assert_int_equal(current_batch.call_count, 2);
   assert_int_equal(current_batch.calls[0].statement, STATEMENT_NOTE_STANDBYS);
-  assert_int_equal(current_batch.calls[1].statement, STATEMENT_APPEND);
-  assert_int_equal(current_batch.calls[2].statement, STATEMENT_APPEND);
+  assert_int_equal(current_batch.calls[1].statement, STATEMENT_APPEND_MANY);
 }
 
 static void a_batch_for_a_locked_partition_starts_by_taking_over_the_lock(void **state) {

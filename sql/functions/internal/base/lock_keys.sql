@@ -119,7 +119,14 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.lock_class(_name text)
 RETURNS int
 LANGUAGE sql IMMUTABLE
 RETURN 1885823843 + CASE _name WHEN 'task' THEN 0 WHEN 'broker' THEN 1 WHEN 'listener' THEN 2 WHEN 'connector' THEN 3
-                               WHEN 'gateway' THEN 4 WHEN 'connector_slot' THEN 5 WHEN 'python_worker' THEN 7 WHEN 'clock' THEN 8 END;
+                               WHEN 'gateway' THEN 4 WHEN 'connector_slot' THEN 5 WHEN 'python_worker' THEN 7 WHEN 'clock' THEN 8
+                               WHEN 'sql_append' THEN 9 END;
+
+-- log_lock_key: the second key of a lock that stands for a whole log.
+CREATE OR REPLACE FUNCTION pgcursus_internal.log_lock_key(_log_id bigint)
+RETURNS int
+LANGUAGE sql IMMUTABLE
+RETURN (_log_id & 2147483647)::int;
 
 -- task_lock_key: the second key of a lock in lock_class('task'), of which there is one for the whole installation.
 --

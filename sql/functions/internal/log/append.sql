@@ -23,7 +23,8 @@
 --   * Every appended row has max_timestamp, peak_timestamp and end_position. Lookups by timestamp and partition sizes
 --     depend on them.
 --   * Only a packed topic has packed rows. append() returns stale_topic for packed records in any other topic.
---   * append_many() repeats the checks of append(), so a new reason for rejection must be added to both.
+--   * A reason to reject a batch that depends on the topic or the server belongs in append_verdict(), which
+--     append_many() asks too.
 
 -- append: appends one batch of records to a partition.
 --
@@ -97,8 +98,7 @@ DECLARE
   _appended_at      pg_catalog.timestamptz;
   _current_value    bigint;
   _expected_value   bigint;
-  _current_revision bigint;
-  _partitions       int;
+  _verdict          pgcursus_internal.append_status;
   _minimum          int;
   _known_epoch      bigint;
   _known_sequence   bigint;
@@ -116,16 +116,8 @@ DECLARE
   _packed_skip      int;
   _is_above         boolean;
 BEGIN
-  IF (cardinality(_payloads) IS DISTINCT FROM _record_count AND _packed IS NULL) OR _record_count < 1 THEN
-    RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
-      MESSAGE = format('payload count %s does not match record count %s', cardinality(_payloads), _record_count);
-  END IF;
-  -- The common case of lock_partition(), inlined: PL/pgSQL initializes every expression that it reaches once per
-  -- transaction, and this one is cheaper.
-  IF (CASE WHEN current_setting('pgcursus.busy_partition', true) = 'none'
-           THEN pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) END) THEN
-    NULL;
-  ELSIF lock_partition(_log_id, _partition) IS NOT TRUE THEN
+  _record_count := checked_record_count(_record_count, _payloads, _packed);
+  IF lock_partition(_log_id, _partition) IS NOT TRUE THEN
     IF _log_id IS NULL OR _partition IS NULL THEN
       RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
         MESSAGE = 'log and partition must not be null';
@@ -137,32 +129,20 @@ BEGIN
     SELECT s.producer_epoch, s.last_sequence INTO _known_epoch, _known_sequence
       FROM newest_sequence(_log_id, _partition, _producer_id) s;
   END IF;
-  SELECT t.revision, t.partition_count, coalesce(t.min_in_sync_replicas, _min_insync),
-         t.stamps_on_append, append_rejection(t), l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset,
-         l.log_start_offset, l.first_epoch, l.end_position, l.has_delayed_epoch
-    INTO _current_revision, _partitions, _minimum, _is_stamped, _rejection, _base_offset, _peak_timestamp,
-         _last_at, _earliest_offset, _log_start_offset, _first_epoch, _position, _may_be_fenced
+  SELECT append_verdict(t, _revision, _partition, _packed IS NOT NULL, _require_isr, _min_insync, durable_copies()),
+         t.min_in_sync_replicas, t.stamps_on_append, append_rejection(t), l.end_offset, l.peak_timestamp, l.appended_at,
+         l.earliest_offset, l.log_start_offset, l.first_epoch, l.end_position, l.has_delayed_epoch
+    INTO _verdict, _minimum, _is_stamped, _rejection, _base_offset, _peak_timestamp, _last_at, _earliest_offset,
+         _log_start_offset, _first_epoch, _position, _may_be_fenced
     FROM topic_definitions t
     LEFT JOIN partition_tail(_log_id, _partition) l ON true
-   WHERE t.log_id = _log_id AND (_packed IS NULL OR t.is_packed);
-
-  IF _current_revision IS NULL OR _current_revision <> _revision THEN
-    _status := 'stale_topic';
-  ELSIF _partition < 0 OR _partition >= _partitions THEN
-    _status := 'no_partition';
-  ELSIF _rejection IS NOT NULL THEN
-    _status := 'read_only';
-  ELSIF _require_isr AND _minimum > 1 THEN
-    _current_value := durable_copies()::bigint;
-    IF _current_value < _minimum THEN
-      _status := 'too_few_replicas';
-      _expected_value := _minimum::bigint;
-    ELSE
-      _current_value := NULL;
+   WHERE t.log_id = _log_id;
+  IF (_verdict IN ('appended', 'storage_limit')) IS NOT TRUE THEN  -- a duplicate needs no storage, so the limit comes last
+    _status := coalesce(_verdict, 'stale_topic');
+    IF _status = 'too_few_replicas' THEN
+      _expected_value := coalesce(_minimum, _min_insync)::bigint;
+      _current_value := least(durable_copies(), _expected_value - 1);  -- a standby may just have returned
     END IF;
-  END IF;
-  IF _require_isr AND _status = 'appended' AND current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
-    _status := 'standby_missing';
   END IF;
 
   IF _idempotent AND _status = 'appended' THEN
@@ -243,8 +223,7 @@ BEGIN
     END IF;
   END IF;
 
-  -- Callers without a revision move records that were accepted earlier, or have called check_storage_limit().
-  IF pg_sequence_last_value('storage_over_limit') > 0 AND _revision IS NOT NULL AND _status = 'appended' THEN
+  IF _verdict = 'storage_limit' AND _status = 'appended' THEN
     IF NOT is_exempt_from_storage_limit(_log_id, _keys, _payloads) THEN
       _status := 'storage_limit';
       SELECT pg_sequence_last_value('storage_used'), l.max_storage_bytes INTO _current_value, _expected_value FROM broker_limits l;
@@ -305,9 +284,56 @@ BEGIN
     _packed_skip, _timestamp_starts, _position + _byte_count);
   RETURN append_result_of('appended', _base_offset => _base_offset, _last_offset => _last_offset,
                           _appended_count => _record_count, _appended_at => _appended_at, _earliest_offset => _log_start_offset,
-                          _log_epoch => greatest(nullif(current_setting('pgcursus.log_epoch', true), '')::int, _first_epoch),
-                          _is_above_watermark => _is_above);
+                          _log_epoch => appended_epoch(_first_epoch), _is_above_watermark => _is_above);
 END
+$$;
+
+-- append_verdict: the first reason for which a topic or the server rejects a batch, or `appended` if there is none.
+--
+-- Arguments: _topic  the definition that has the batch's log; _is_packed  the batch has packed records;
+--            _copies  durable_copies(), which is evaluated only if it matters; the rest as append().
+-- Returns:   a status of append(). After storage_limit, the batch may still be a duplicate, or exempt from the limit.
+-- Tables:    storage_over_limit (read).
+--
+-- Callers without a revision move records that were accepted earlier, or have called check_storage_limit(). There is no SET
+-- clause, and _copies occurs once, so that the function can be inlined.
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_verdict(
+  _topic pgcursus_internal.topic_definitions, _revision bigint, _partition int, _is_packed boolean, _require_isr boolean,
+  _min_insync int, _copies int)
+RETURNS pgcursus_internal.append_status
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT CASE
+    WHEN _topic.revision <> _revision OR (_is_packed AND NOT _topic.is_packed) THEN 'stale_topic'
+    WHEN _partition < 0 OR _partition >= _topic.partition_count THEN 'no_partition'
+    WHEN pgcursus_internal.append_rejection(_topic) IS NOT NULL THEN 'read_only'
+    WHEN CASE WHEN _require_isr AND coalesce(_topic.min_in_sync_replicas, _min_insync) > 1
+              THEN _copies < coalesce(_topic.min_in_sync_replicas, _min_insync) END THEN 'too_few_replicas'
+    WHEN _require_isr AND current_setting('pgcursus.standby_is_missing', true) = 'on' THEN 'standby_missing'
+    WHEN _revision IS NOT NULL AND pg_sequence_last_value('pgcursus_internal.storage_over_limit') > 0 THEN 'storage_limit'
+    ELSE 'appended'::pgcursus_internal.append_status
+  END
+$$;
+
+-- checked_record_count: returns the number of records in a batch, after comparing it with the payloads.
+--
+-- Errors:    as fail_record_count().
+CREATE OR REPLACE FUNCTION pgcursus_internal.checked_record_count(_record_count int, _payloads bytea[], _packed bytea)
+RETURNS int
+LANGUAGE sql STABLE
+AS $$
+  SELECT CASE WHEN _record_count > 0 AND (cardinality(_payloads) = _record_count OR _packed IS NOT NULL) THEN _record_count
+              ELSE pgcursus_internal.fail_record_count(_record_count, _payloads) END
+$$;
+
+-- appended_epoch: the log epoch of the records that this session appends to a partition.
+--
+-- Arguments: _first_epoch  from partition_tail().
+CREATE OR REPLACE FUNCTION pgcursus_internal.appended_epoch(_first_epoch int)
+RETURNS int
+LANGUAGE sql STABLE
+AS $$
+  SELECT greatest(nullif(current_setting('pgcursus.log_epoch', true), '')::int, _first_epoch)
 $$;
 
 -- not_appended: the result of an append that has stored nothing. append() describes the fields.
@@ -442,7 +468,9 @@ BEGIN
       HINT = 'The partition''s row in pgcursus_internal.partition_states is inconsistent. '
              'Raise its end_offset to its earliest_offset.';
   ELSIF coalesce(current_setting('pgcursus.log_epoch', true), '') = '' THEN  -- not a broker; see check_log_epoch()
-    PERFORM record_epoch_end(_log_id, _partition, _end_offset);
+    IF log_epoch_is_over() THEN
+      PERFORM record_epoch_end(_log_id, _partition, _end_offset);
+    END IF;
   END IF;
   IF coalesce(current_setting('pgcursus.busy_partition', true), '') = '' THEN  -- not an append connection, which notifies
     INSERT INTO pgcursus_internal.unnotified_writes (log_id, partition) VALUES (_log_id, _partition);
@@ -498,4 +526,17 @@ LANGUAGE sql IMMUTABLE
 AS $$
   SELECT ROW(_status, _base_offset, _last_offset, _appended_count, _appended_at, _current_value,
              _expected_value, _earliest_offset, _log_epoch, _is_above_watermark, _reason)::pgcursus_internal.append_result
+$$;
+
+-- fail_record_count (private): raises the error of checked_record_count().
+--
+-- Errors:    invalid_parameter_value.
+CREATE OR REPLACE FUNCTION pgcursus_internal.fail_record_count(_record_count int, _payloads bytea[])
+RETURNS int
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
+    MESSAGE = format('payload count %s does not match record count %s', cardinality(_payloads), _record_count);
+END
 $$;

@@ -5,9 +5,13 @@
 --   application may hold a partition for minutes. Only retrying a busy partition is not enough, because the broker
 --   could starve behind sessions that wait in the lock's queue.
 --
+--   Never waiting is wrong too. Two brokers that write to the same partitions would keep finding one of them locked, and
+--   commit it alone, which makes the other broker fail in turn. They would commit one record at a time.
+--
 -- Design
---   lock_partition() waits in an SQL session. On a broker's append connection it skips a busy partition, after
---   spin_for_partition_lock() has waited briefly if the relay is appending.
+--   lock_partition() waits in an SQL session, which also marks the topic with a shared lock. On a broker's append
+--   connection it waits briefly for a holder without that mark, which is another broker or the relay, and otherwise skips
+--   the partition. Brokers thus take turns, and each commits all that has arrived meanwhile.
 --
 --   The broker then waits on another connection with await_partition(), and appends in a transaction that begins with
 --   adopt_partition_lock(). It polls any further busy partitions with free_partitions(). See
@@ -28,26 +32,61 @@
 -- Errors:    lock_not_available after lock_timeout, in a session that waits.
 -- Tables:    none.
 --
--- SQL clients wait for the lock. A broker appends to many partitions in one transaction, where one wait would delay
+-- SQL clients wait for the lock. A broker appends to many partitions in one transaction, where a long wait would delay
 -- them all, so it sets pgcursus.busy_partition to 'none'. A locked partition is then skipped and recorded in that
 -- setting, so that a later record cannot overtake the skipped one if the lock becomes free. A broker appends partition
--- by partition, so one value is enough. It does wait briefly for the outbox relay (spin_for_partition_lock()).
+-- by partition, so one value is enough.
 --
--- A single expression without a SET clause, so that PostgreSQL inlines it.
+-- There is no SET clause, so that PostgreSQL inlines a broker's usual case.
 CREATE OR REPLACE FUNCTION pgcursus_internal.lock_partition(_log_id bigint, _partition int)
 RETURNS boolean
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT CASE coalesce(current_setting('pgcursus.busy_partition', true), '')
-           WHEN '' THEN pg_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) IS NOT NULL
-           WHEN pgcursus_internal.partition_lock_key(_log_id, _partition)::text THEN false
-           ELSE CASE WHEN pg_try_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) THEN true
-                     WHEN pgcursus_internal.spin_for_partition_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) THEN true
-                     WHEN pgcursus_internal.partition_lock_key(_log_id, _partition) IS NOT NULL
-                     THEN set_config('pgcursus.busy_partition',
-                                     pgcursus_internal.partition_lock_key(_log_id, _partition)::text, true) IS NULL
-                END
-         END
+  SELECT CASE WHEN CASE WHEN current_setting('pgcursus.busy_partition', true) = 'none'
+                        THEN pg_try_advisory_xact_lock(pgcursus_internal.partition_lock_key(_log_id, _partition)) END THEN true
+              ELSE pgcursus_internal.lock_or_skip_partition(_log_id, _partition) END
+$$;
+
+-- try_lock_partition: locks a partition until the transaction ends, and waits only briefly for a broker or the relay.
+--
+-- Arguments: _log_id, _partition.
+-- Returns:   true if the lock was acquired.
+-- Errors:    none.
+-- Tables:    none.
+--
+-- All waits of a transaction end at the same time, however many partitions are locked. Polling instead would leave the lock
+-- unused between two turns, and could lose every turn to a broker that is in the lock's queue.
+CREATE OR REPLACE FUNCTION pgcursus_internal.try_lock_partition(_log_id bigint, _partition int)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _max_wait_ms CONSTANT int := 20;  -- a full step of the relay, or a few commits on a slow disk
+  _wait_ms     int;
+  _timeout     text;
+BEGIN
+  IF pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) THEN
+    RETURN true;
+  END IF;
+  _wait_ms := least(_max_wait_ms - date_part('epoch', clock_timestamp() - now()) * 1000, _max_wait_ms)::int;
+  IF _wait_ms < 1 THEN
+    RETURN false;
+  END IF;
+  -- One expression, so that no cancellation can leave the session with this lock.
+  IF (CASE WHEN pg_try_advisory_lock(lock_class('sql_append'), log_lock_key(_log_id))
+           THEN NOT pg_advisory_unlock(lock_class('sql_append'), log_lock_key(_log_id)) ELSE true END) THEN
+    RETURN false;  -- an SQL client appends to the topic
+  END IF;
+  _timeout := current_setting('lock_timeout');
+  BEGIN
+    PERFORM set_config('lock_timeout', _wait_ms::text, true);
+    PERFORM pg_advisory_xact_lock(partition_lock_key(_log_id, _partition));
+    PERFORM set_config('lock_timeout', _timeout, true);
+  EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
+    RETURN false;
+  END;
+  RETURN true;
+END
 $$;
 
 -- await_partition: waits for a partition's lock and acquires it at session level.
@@ -121,30 +160,26 @@ AS $$
    WHERE pg_try_advisory_xact_lock(partition_lock_key(p.log_id, p.partition))
 $$;
 
--- spin_for_partition_lock (private): spins for a partition's lock while the outbox relay is appending.
---
--- Arguments: _key  from partition_lock_key().
--- Returns:   true if the lock was acquired.
--- Errors:    none.
--- Tables:    none.
---
--- The relay holds its locks for a few milliseconds and does not block, so retrying is faster than joining the lock
--- queue. Other holders are not waited for: an application may hold a partition for minutes.
-CREATE OR REPLACE FUNCTION pgcursus_internal.spin_for_partition_lock(_key bigint)
+-- lock_or_skip_partition (private): lock_partition(), unless a broker has found the partition free.
+CREATE OR REPLACE FUNCTION pgcursus_internal.lock_or_skip_partition(_log_id bigint, _partition int)
 RETURNS boolean
-LANGUAGE plpgsql VOLATILE
+LANGUAGE plpgsql VOLATILE STRICT
 AS $$
+DECLARE
+  _key     CONSTANT bigint := partition_lock_key(_log_id, _partition);
+  _skipped CONSTANT text := nullif(current_setting('pgcursus.busy_partition', true), '');
 BEGIN
-  FOR _attempt IN 1 .. 20 LOOP
-    IF pg_try_advisory_lock_shared(lock_class('task'), task_lock_key('relay_appending')) THEN  -- the relay is not running
-      PERFORM pg_advisory_unlock_shared(lock_class('task'), task_lock_key('relay_appending'));
-      RETURN pg_try_advisory_xact_lock(_key);
-    END IF;
-    PERFORM pg_sleep(0.001);
-    IF pg_try_advisory_xact_lock(_key) THEN
-      RETURN true;
-    END IF;
-  END LOOP;
+  IF _skipped IS NULL AND current_setting('pgcursus.log_epoch', true) <> '' THEN  -- a broker; see check_log_epoch()
+    RETURN pg_advisory_xact_lock(_key) IS NOT NULL;
+  ELSIF _skipped IS NULL THEN  -- the mark is only a hint, so a failure to set it is ignored
+    RETURN CASE WHEN pg_try_advisory_xact_lock_shared(lock_class('sql_append'), log_lock_key(_log_id)) IS NOT NULL
+                THEN pg_advisory_xact_lock(_key) IS NOT NULL END;
+  ELSIF _skipped = _key::text THEN
+    RETURN false;
+  ELSIF try_lock_partition(_log_id, _partition) THEN
+    RETURN true;
+  END IF;
+  PERFORM set_config('pgcursus.busy_partition', _key::text, true);
   RETURN false;
 END
 $$;

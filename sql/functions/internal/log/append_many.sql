@@ -5,173 +5,115 @@
 --   would spend most of its time on starting the same statements again.
 --
 -- Design
---   append_many() locks the partitions, reads all their ends and producer sequences with one query, assigns the offsets
---   in a loop, and inserts the rows with one statement. It handles only the requests that simply continue their
---   partition. append_requested() passes every other request to append() (log/append.sql), which alone rejects,
---   deduplicates and delays records.
+--   The broker does the arithmetic that needs no stored state (log/append/append_runs.c). It groups a partition's
+--   batches into a run, and places each relative to the start of the run. append_many() locks the partitions, finds the
+--   start of every run with one query, and inserts all rows with one statement.
+--
+--   It stores only runs that simply continue their partition. The batches of any other run go to append()
+--   (log/append.sql), which alone rejects, deduplicates and delays records. Both ask append_verdict() and
+--   preceding_sequence(), so the reasons to reject a batch are not repeated here.
 --
 -- Invariants
 --   * The results and the stored records are those of calling append() for each request in turn.
 --     tests/sql/log/append_many.py compares the two.
---   * Once a request is left to append(), so are all later requests for its partition. No record can therefore overtake
---     another.
---   * The caller orders the requests by log and partition. append_many() relies on that for the lock order, and to find
---     the first request of each partition.
+--   * A run is inserted as a whole, or left to append() as a whole. No record can therefore overtake another.
+--   * A run has no delayed records, and no batch in which only some records have a timestamp. The sequences of each
+--     idempotent producer are consecutive within it.
+--   * The caller orders the requests and the runs by log and partition, which is the lock order.
 
 -- append_many: appends batches of any producers and partitions, with the same effect as append() for each in turn.
 --
--- Arguments: _requests  ordered by log and partition.
+-- Arguments: _requests; _runs  those of all requests, or an empty array to call append() for each.
 -- Returns:   the result of append() for each request.
 -- Errors:    as append().
 -- Tables:    as append().
 --
--- One query and one INSERT serve the batches that merely continue their partition, at a fifth of the cost of append().
--- It gets every batch that must be rejected, deduplicated or delayed, and the later ones of the same partition.
--- tests/sql/log/append_many.py compares the two.
-CREATE OR REPLACE FUNCTION pgcursus_internal.append_many(_requests pgcursus_internal.append_request[])
-RETURNS pgcursus_internal.append_result[]
+-- The starts are not searched within the INSERT. The search for a partition's last row would pass the rows that the
+-- statement has inserted, and take quadratic time.
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_many(
+  _requests pgcursus_internal.append_request[], _runs pgcursus_internal.append_run[])
+RETURNS SETOF pgcursus_internal.append_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 DECLARE
-  _results        pgcursus_internal.append_result[] := array_fill(NULL::append_result, ARRAY[cardinality(_requests)]);
-  _request        pgcursus_internal.append_request;
-  _log_id         bigint;
-  _partition      int;
-  _n              int := 0;
-  _now            pg_catalog.timestamptz;
-  _log_epoch      int;
-  _in_sync        int;
-  _row            pg_catalog.record;
-  _left_count     int := cardinality(_requests);
-  -- These have one element per request.
-  _are_locked     boolean[];
-  _are_first      boolean[];  -- of their partition
-  _base_offsets   bigint[];   -- NULL: left to append()
-  _max_timestamps bigint[];
-  _peaks          bigint[];
-  _positions      bigint[];
-  -- The current partition, and the producers that have appended to it in this call.
-  _target         pg_catalog.record;
-  _is_plain       boolean;
-  _is_above       boolean;
-  _end_offset     bigint;
-  _peak           bigint;
-  _producers      pg_catalog.text[];
-  _epochs         bigint[];
-  _sequences      bigint[];
-  _producer       int;
-  _known          pg_catalog.record;
+  _are_locked boolean[];                       -- for each run
+  _starts     pgcursus_internal.run_start[];  -- likewise; NULL: left to append()
+  _now        pg_catalog.timestamptz;
+  _now_ms     bigint;
+  _request    pgcursus_internal.append_request;
+  _start      pgcursus_internal.run_start;
 BEGIN
-  IF _left_count = 1 THEN
-    RETURN ARRAY[append_requested(_requests[1])];
+  IF cardinality(_runs) > 0 THEN
+    _are_locked := ARRAY(SELECT lock_partition(r.log_id, r.partition) FROM unnest(_runs) r);
+    _starts := ARRAY(
+      SELECT (SELECT ROW(l.end_offset, l.end_position, l.peak_timestamp, l.log_start_offset, appended_epoch(l.first_epoch),
+                         prepare_append(r.log_id, r.partition, l.end_offset, l.earliest_offset, l.appended_at))::run_start
+                FROM topic_definitions t, partition_tail(r.log_id, r.partition) l
+               WHERE _are_locked[r.ordinality::int] AND t.log_id = r.log_id
+                 AND append_verdict(t, r.revision, r.partition, r.is_packed, r.require_isr, r.min_insync,
+                                    _copies => (SELECT durable_copies())) = 'appended'
+                 AND next_peak(l.end_offset, l.end_offset + r.last_delta - 1, 0) IS NOT NULL  -- its rows share a peak
+                 AND NOT EXISTS (
+                       SELECT
+                         FROM (SELECT _requests[unnest(r.first_batches)]) AS f (batch)
+                        WHERE CASE WHEN NOT l.has_delayed_epoch
+                                    AND (SELECT s.producer_epoch = (f.batch).producer_epoch AND s.last_sequence = (f.batch).first_sequence - 1
+                                           FROM newest_sequence(r.log_id, r.partition, (f.batch).producer_id) s) THEN false
+                                   ELSE is_out_of_sequence(f.batch) END))
+        FROM unnest(_runs) WITH ORDINALITY r);
+    _now := clock_timestamp();
+    _now_ms := max_timestamp_of(NULL, _now);
+
+    INSERT INTO newest_batches (
+      log_id, partition, base_offset, last_offset, end_position, appended_at, max_timestamp, peak_timestamp,
+      record_count, byte_count, kind, idempotent, producer_epoch, first_sequence, last_sequence, producer_id, payloads, keys,
+      timestamps, sequences, producer_ids, producer_epochs, event_types, schema_versions, aggregate_versions, metadata,
+      event_ids, payload_digests, transaction_id, headers, compression, packed, packed_timestamp, timestamp_starts)
+    SELECT r.log_id, r.partition, (_starts[r.run_number]).end_offset + r.offset_delta,
+           (_starts[r.run_number]).end_offset + r.offset_delta + r.record_count - 1,
+           (_starts[r.run_number]).end_position + r.run_bytes, _now, coalesce(r.max_timestamp, _now_ms),
+           greatest((_starts[r.run_number]).peak_timestamp, r.run_timestamp, CASE WHEN r.run_has_append_time THEN _now_ms END),
+           checked_record_count(r.record_count, r.payloads, r.packed), r.byte_count, batch_kind('data'), r.idempotent,
+           r.producer_epoch, r.first_sequence, r.last_sequence, r.producer_id, r.payloads, r.keys, r.timestamps, r.sequences,
+           r.producer_ids, r.producer_epochs, r.event_types, r.schema_versions, r.aggregate_versions, r.metadata, r.event_ids,
+           r.payload_digests, r.transaction_id, r.headers, r.compression::smallint, r.packed, r.packed_timestamp,
+           r.timestamp_starts
+      FROM unnest(_requests) r
+     WHERE (_starts[r.run_number]).end_offset IS NOT NULL;
   END IF;
+
   FOREACH _request IN ARRAY _requests LOOP
-    _n := _n + 1;
-    _are_first[_n] := (_request.log_id = _log_id AND _request.partition = _partition) IS NOT TRUE;
-    _log_id := _request.log_id;
-    _partition := _request.partition;
-    _are_locked[_n] := CASE WHEN _are_first[_n] THEN lock_partition(_log_id, _partition) ELSE _are_locked[_n - 1] END;
+    _start := _starts[_request.run_number];
+    IF _start.end_offset IS NOT NULL THEN
+      RETURN NEXT append_result_of(
+        'appended', _base_offset => _start.end_offset + _request.offset_delta,
+        _last_offset => _start.end_offset + _request.offset_delta + _request.record_count - 1,
+        _appended_count => _request.record_count, _appended_at => _now, _earliest_offset => _start.log_start_offset,
+        _log_epoch => _start.log_epoch, _is_above_watermark => _start.is_above_watermark);
+    ELSIF NOT _are_locked[_request.run_number] THEN  -- lock_partition() remembers only the last partition that it has skipped
+      RETURN NEXT not_appended('partition_locked');
+    ELSE
+      RETURN NEXT append_requested(_request);
+    END IF;
   END LOOP;
-  _now := clock_timestamp();
-  _log_epoch := nullif(current_setting('pgcursus.log_epoch', true), '')::int;
+END
+$$;
 
-  FOR _row IN
-    SELECT r.ordinality::int AS n, r.log_id, r.partition, r.revision, r.record_count, r.byte_count, r.idempotent, r.require_isr,
-           r.min_insync, r.producer_id, r.producer_epoch, r.first_sequence, r.last_sequence, r.packed IS NOT NULL AS is_packed,
-           r.is_kafka_batch AND NOT r.follows_failure AS may_start_anywhere,
-           coalesce(r.max_timestamp, max_timestamp_of(r.timestamps, _now)) AS max_timestamp,
-           r.deliver_times IS NULL AND (r.packed IS NOT NULL OR cardinality(r.payloads) = r.record_count) AND r.record_count > 0
-             AND NOT (r.idempotent AND (r.sequences IS NOT NULL OR r.last_sequence - r.first_sequence <> r.record_count - 1))
-             AS is_plain,
-           p.*, b.producer_epoch AS newest_epoch, b.last_sequence AS newest_sequence
-      FROM unnest(_requests) WITH ORDINALITY r
-      LEFT JOIN LATERAL (
-        SELECT t.revision AS topic_revision, t.is_packed AS accepts_packed, t.min_in_sync_replicas,
-               l.end_offset, l.peak_timestamp, l.appended_at, l.earliest_offset, l.first_epoch,
-               l.log_start_offset, l.end_position, l.has_delayed_epoch
-          FROM topic_definitions t, partition_tail(r.log_id, r.partition) l
-         WHERE _are_first[r.ordinality::int] AND t.log_id = r.log_id AND append_rejection(t) IS NULL
-        OFFSET 0) p ON true
-      LEFT JOIN LATERAL (
-        SELECT s.* FROM newest_sequence(r.log_id, r.partition, r.producer_id) s WHERE r.idempotent OFFSET 0) b ON true
-     WHERE (SELECT coalesce(pg_sequence_last_value('storage_over_limit'), 0) = 0)  -- read once, so that all rows agree
-       AND current_setting('pgcursus.standby_is_missing', true) IS DISTINCT FROM 'on'
-     ORDER BY r.ordinality
-  LOOP
-    _n := _row.n;
-    IF _are_first[_n] THEN
-      _target := _row;
-      _is_plain := _are_locked[_n];
-      _end_offset := _row.end_offset;
-      _peak := _row.peak_timestamp;
-      _producers := ARRAY[]::text[];
-    END IF;
-    _is_plain := _is_plain AND _row.is_plain AND _row.revision = _target.topic_revision
-                 AND (_target.accepts_packed OR NOT _row.is_packed);
-    IF _is_plain AND _row.require_isr AND coalesce(_target.min_in_sync_replicas, _row.min_insync) > 1 THEN
-      _in_sync := coalesce(_in_sync, durable_copies());
-      _is_plain := _in_sync >= coalesce(_target.min_in_sync_replicas, _row.min_insync);
-    END IF;
-    IF _is_plain AND _row.idempotent THEN
-      _producer := array_position(_producers, _row.producer_id);
-      IF _producer IS NOT NULL THEN
-        _is_plain := _epochs[_producer] = _row.producer_epoch AND _sequences[_producer] = _row.first_sequence - 1;
-      ELSE
-        IF (_row.newest_epoch = _row.producer_epoch AND _row.newest_sequence = _row.first_sequence - 1
-            AND NOT _target.has_delayed_epoch) IS NOT TRUE THEN
-          _known := last_producer_sequence(_row.log_id, _row.partition, _row.producer_id, _row.newest_epoch, _row.newest_sequence);
-          _is_plain := _row.first_sequence - 1 = preceding_sequence(
-            _known.producer_epoch, _known.last_sequence, _row.producer_epoch, _row.first_sequence, _row.may_start_anywhere);
-        END IF;
-        _producers := array_append(_producers, _row.producer_id);
-        _producer := cardinality(_producers);
-        _epochs[_producer] := _row.producer_epoch;
-      END IF;
-      _sequences[_producer] := _row.last_sequence;
-    END IF;
-    CONTINUE WHEN _is_plain IS NOT TRUE;
-
-    IF _are_first[_n] THEN
-      _is_above := prepare_append(_row.log_id, _row.partition, _end_offset, _row.earliest_offset, _row.appended_at);
-    END IF;
-    _base_offsets[_n] := _end_offset;
-    _positions[_n] := coalesce(_row.end_position, _positions[_n - 1]) + _row.byte_count;
-    _max_timestamps[_n] := _row.max_timestamp;
-    _peaks[_n] := greatest(_peak, _row.max_timestamp);
-    _end_offset := _end_offset + _row.record_count;
-    _peak := next_peak(_base_offsets[_n], _end_offset - 1, _peaks[_n]);
-    _results[_n] := append_result_of('appended', _base_offset => _base_offsets[_n], _last_offset => _end_offset - 1,
-                                     _appended_count => _row.record_count, _appended_at => _now,
-                                     _earliest_offset => _target.log_start_offset,
-                                     _log_epoch => greatest(_log_epoch, _target.first_epoch), _is_above_watermark => _is_above);
-    _left_count := _left_count - 1;
-  END LOOP;
-
-  INSERT INTO newest_batches (
-    log_id, base_offset, last_offset, appended_at, partition, record_count, byte_count, kind,
-    idempotent, producer_epoch, first_sequence, last_sequence, producer_id, payloads, keys,
-    timestamps, sequences, producer_ids, producer_epochs, event_types, schema_versions,
-    aggregate_versions, metadata, event_ids, payload_digests, transaction_id, headers,
-    max_timestamp, peak_timestamp, compression, packed, packed_timestamp, timestamp_starts, end_position)
-  SELECT r.log_id, _base_offsets[r.ordinality::int], _base_offsets[r.ordinality::int] + r.record_count - 1, _now, r.partition,
-         r.record_count, r.byte_count, batch_kind('data'), r.idempotent, r.producer_epoch, r.first_sequence, r.last_sequence,
-         r.producer_id, r.payloads, r.keys, r.timestamps, r.sequences, r.producer_ids, r.producer_epochs, r.event_types,
-         r.schema_versions, r.aggregate_versions, r.metadata, r.event_ids, r.payload_digests, r.transaction_id, r.headers,
-         _max_timestamps[r.ordinality::int], _peaks[r.ordinality::int], r.compression::smallint, r.packed, r.packed_timestamp,
-         r.timestamp_starts, _positions[r.ordinality::int]
-    FROM unnest(_requests) WITH ORDINALITY r
-   WHERE _base_offsets[r.ordinality::int] IS NOT NULL;
-
-  IF _left_count > 0 THEN
-    FOR _i IN 1 .. cardinality(_requests) LOOP
-      CONTINUE WHEN _base_offsets[_i] IS NOT NULL;
-      _results[_i] := CASE WHEN NOT _are_locked[_i] THEN not_appended('partition_locked') ELSE append_requested(_requests[_i]) END;
-    END LOOP;
-  END IF;
-  RETURN _results;
+-- is_out_of_sequence (private): whether a batch does not continue the sequence of its producer, wherever that is stored.
+--
+-- Tables:    as last_producer_sequence().
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_out_of_sequence(_r pgcursus_internal.append_request)
+RETURNS boolean
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _known CONSTANT record := last_producer_sequence(_r.log_id, _r.partition, _r.producer_id, NULL, NULL);
+BEGIN
+  RETURN _r.first_sequence - 1 IS DISTINCT FROM preceding_sequence(
+    _known.producer_epoch, _known.last_sequence, _r.producer_epoch, _r.first_sequence, _r.is_kafka_batch AND NOT _r.follows_failure);
 END
 $$;
 

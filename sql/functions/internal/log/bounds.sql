@@ -53,30 +53,27 @@ RETURNS TABLE (
   high_watermark bigint, committed_limit bigint, first_epoch int, log_start_offset bigint, has_delayed_epoch boolean)
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT p.earliest_offset, e.end_offset,
-         CASE WHEN l.last_offset IS NULL THEN (o.older).peak_timestamp
-              ELSE pgcursus_internal.next_peak(l.base_offset, l.last_offset, l.peak_timestamp) END,
-         l.appended_at,
-         greatest(p.end_position, l.end_position, (o.older).end_position),
+  SELECT p.earliest_offset, e.end_offset, (p.last).peak_timestamp, (p.last).appended_at,
+         greatest(p.end_position, (p.last).end_position),
          greatest(p.earliest_offset,
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, false) END)),
          greatest(p.earliest_offset,
                   least(e.end_offset, CASE WHEN e.has_standbys THEN pgcursus_internal.replication_limit(_log_id, _partition, true) END)),
          p.first_epoch, p.log_start_offset, p.has_delayed_epoch
-    FROM pgcursus_internal.partition_states p
-    LEFT JOIN (
-         SELECT b.base_offset, b.last_offset, b.end_position, b.peak_timestamp, b.appended_at
-           FROM pgcursus_internal.newest_batches b
-          WHERE b.log_id = _log_id AND b.partition = _partition
-          ORDER BY b.base_offset DESC
-          LIMIT 1) l ON true
+    FROM (SELECT s.earliest_offset, s.end_offset, s.end_position, s.first_epoch, s.log_start_offset, s.has_delayed_epoch,
+                 coalesce((SELECT ROW(b.last_offset + 1, pgcursus_internal.next_peak(b.base_offset, b.last_offset, b.peak_timestamp),
+                                      b.end_position, b.appended_at)::pgcursus_internal.last_batch
+                             FROM pgcursus_internal.newest_batches b
+                            WHERE b.log_id = _log_id AND b.partition = _partition
+                            ORDER BY b.base_offset DESC
+                            LIMIT 1),
+                          pgcursus_internal.last_older_batch(_log_id, _partition)) AS last
+            FROM pgcursus_internal.partition_states s
+           WHERE s.log_id = _log_id AND s.partition = _partition
+          OFFSET 0) p
    CROSS JOIN LATERAL (
-         SELECT CASE WHEN l.last_offset IS NULL THEN pgcursus_internal.last_older_batch(_log_id, _partition) END AS older
-         OFFSET 0) o
-   CROSS JOIN LATERAL (
-         SELECT greatest(p.end_offset, coalesce(l.last_offset + 1, (o.older).end_offset)) AS end_offset,
+         SELECT greatest(p.end_offset, (p.last).end_offset) AS end_offset,
                 current_setting('synchronous_standby_names') <> '' AS has_standbys) e
-   WHERE p.log_id = _log_id AND p.partition = _partition
 $$;
 
 -- partition_end: the log end offset of a partition, which is the offset of its next record.
@@ -264,18 +261,18 @@ $$;
 -- A function rather than a subquery, so that the older tables are locked and scanned only if the newest has no row of
 -- the partition.
 CREATE OR REPLACE FUNCTION pgcursus_internal.last_older_batch(_log_id bigint, _partition int)
-RETURNS pgcursus_internal.older_batch
+RETURNS pgcursus_internal.last_batch
 LANGUAGE plpgsql STABLE
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 #print_strict_params off
 DECLARE
-  _last older_batch;
+  _last last_batch;
 BEGIN
   IF pg_is_in_recovery() THEN
     PERFORM FROM batch_storage_guard;
   END IF;
-  SELECT b.last_offset + 1, next_peak(b.base_offset, b.last_offset, b.peak_timestamp), b.end_position
+  SELECT b.last_offset + 1, next_peak(b.base_offset, b.last_offset, b.peak_timestamp), b.end_position, NULL::timestamptz
     INTO _last
     FROM record_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition

@@ -141,10 +141,7 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
-  IF NOT pgcursus_internal.log_epoch_is_over() THEN
-    RETURN;
-  END IF;
-  -- Checked again, in the snapshot that reads the epoch: a broker may have begun the next one.
+  -- Checked in the snapshot that reads the epoch, because a broker may just have begun the next one.
   INSERT INTO pgcursus_internal.log_epoch_ends (log_id, partition, epoch, by_append, end_offset)
   SELECT _log_id, _partition, pgcursus_internal.log_epoch(), true, _end_offset
    WHERE pgcursus_internal.log_epoch_is_over()

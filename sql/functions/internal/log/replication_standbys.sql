@@ -21,7 +21,8 @@
 --   * Nothing lowers a topic's minimum: neither its replication factor, nor an empty synchronous_standby_names. It does not
 --     apply to records that were accepted earlier, such as those of the outbox.
 
--- begin_durable_appends: the first call of a broker's transaction that appends with acks=all.
+-- begin_durable_appends: the first call of a broker's transaction that appends with acks=all, while
+-- synchronous_standby_names is set.
 --
 -- Arguments: none.
 -- Returns:   true: the commit will wait for the synchronous standbys, also if all records are duplicates;
@@ -39,9 +40,6 @@ SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
 BEGIN
-  IF current_setting('synchronous_standby_names') = '' THEN
-    RETURN true;
-  END IF;
   PERFORM check_standbys();
   IF current_setting('pgcursus.standby_is_missing', true) = 'on' THEN
     PERFORM set_config('synchronous_commit', 'local', true);

@@ -26,7 +26,7 @@
 
 -- append_in_transactions: append_many() for batches of which some are from Kafka or SRWV transactional producers.
 --
--- Arguments: _requests  as append_many() and join_transaction().
+-- Arguments: _requests, _runs  as append_many() and join_transaction().
 -- Returns:   as append_many(), and status
 --              no_transaction         unknown transactional id, or wrong producer id;
 --              fenced                 current_value is the current epoch;
@@ -37,7 +37,8 @@
 -- Tables:    transaction_partitions (written), and as join_transaction() and append().
 --
 -- Batches are deduplicated by session_epoch, so a producer's sequences continue from one transaction to the next.
-CREATE OR REPLACE FUNCTION pgcursus_internal.append_in_transactions(_requests pgcursus_internal.append_request[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_in_transactions(
+  _requests pgcursus_internal.append_request[], _runs pgcursus_internal.append_run[] DEFAULT '{}')
 RETURNS pgcursus_internal.append_result[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -101,11 +102,12 @@ BEGIN
   -- The accepted requests precede the skipped ones of their partition. One of them may complete a client's batch that an
   -- earlier call has begun, so lock_partition() must not skip it.
   _skipped := nullif(nullif(current_setting('pgcursus.busy_partition', true), ''), 'none');
-  IF _skipped IS NULL THEN
-    _appended := append_many(_accepted);
-  ELSE
+  IF _skipped IS NOT NULL THEN
     PERFORM set_config('pgcursus.busy_partition', 'none', true);
-    _appended := append_many(_accepted);
+  END IF;
+  -- The runs describe the requests only if none is missing.
+  _appended := ARRAY(SELECT r FROM append_many(_accepted, CASE WHEN cardinality(_accepted) = _n THEN _runs ELSE '{}' END) r);
+  IF _skipped IS NOT NULL THEN
     PERFORM set_config('pgcursus.busy_partition', _skipped, true);
   END IF;
   INSERT INTO transaction_partitions (transaction_id, log_id, partition, first_offset, transactional_id)
