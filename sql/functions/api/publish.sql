@@ -12,8 +12,8 @@
 --   record at the times of a cron expression.
 --
 --   Each function runs as its caller, converts keys and payloads (outbox/publish_record.sql), and calls
---   a SECURITY DEFINER function with the caller's ticket (auth/callers.sql). publish() first tries without a ticket,
---   which is enough for a topic that is open to every writer. See docs/guides/sql.md#publish-in-a-transaction.
+--   a SECURITY DEFINER function with the caller's ticket (auth/callers.sql). publish() and publish_now() first try without
+--   a ticket, which is enough for a topic that is open to every writer. See docs/guides/sql.md#publish-in-a-transaction.
 --
 -- Invariants
 --   * No function here is SECURITY DEFINER, because converting a value can run a cast that the caller owns.
@@ -257,10 +257,14 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_now(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.key_of(key);
+  _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
-  RETURN pgcursus_internal.append_now(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), pgcursus_internal.bytes_of(payload),
-    partition, event_type, metadata, created_at, headers);
+  RETURN coalesce(
+    pgcursus_internal.append_now(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers),
+    pgcursus_internal.append_now(pgcursus_internal.caller_ticket(), topic, _key, _payload, partition, event_type, metadata,
+                                 created_at, headers));
 END
 $$;
 
@@ -271,10 +275,14 @@ CREATE OR REPLACE FUNCTION pgcursus.publish_now(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.key_of(key);
+  _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
-  RETURN pgcursus_internal.append_now(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), pgcursus_internal.bytes_of(payload),
-    partition, event_type, metadata, created_at, headers);
+  RETURN coalesce(
+    pgcursus_internal.append_now(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers),
+    pgcursus_internal.append_now(pgcursus_internal.caller_ticket(), topic, _key, _payload, partition, event_type, metadata,
+                                 created_at, headers));
 END
 $$;
 

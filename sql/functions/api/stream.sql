@@ -39,10 +39,15 @@ CREATE OR REPLACE FUNCTION pgcursus.append_stream(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.key_of(key);
+  _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
-  RETURN pgcursus_internal.append_to_stream(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), expected_version, event_type,
-    pgcursus_internal.bytes_of(payload), metadata, schema_version, event_id, producer_id, sequence, producer_epoch);
+  RETURN coalesce(
+    pgcursus_internal.append_to_stream(NULL, topic, _key, expected_version, event_type, _payload, metadata, schema_version,
+                                       event_id, producer_id, sequence, producer_epoch),
+    pgcursus_internal.append_to_stream(pgcursus_internal.caller_ticket(), topic, _key, expected_version, event_type, _payload,
+                                       metadata, schema_version, event_id, producer_id, sequence, producer_epoch));
 END
 $$;
 
@@ -54,10 +59,15 @@ CREATE OR REPLACE FUNCTION pgcursus.append_stream(
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _key     CONSTANT pg_catalog.bytea := pgcursus_internal.key_of(key);
+  _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
-  RETURN pgcursus_internal.append_to_stream(
-    pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key), expected_version, event_type,
-    pgcursus_internal.bytes_of(payload), metadata, schema_version, event_id, producer_id, sequence, producer_epoch);
+  RETURN coalesce(
+    pgcursus_internal.append_to_stream(NULL, topic, _key, expected_version, event_type, _payload, metadata, schema_version,
+                                       event_id, producer_id, sequence, producer_epoch),
+    pgcursus_internal.append_to_stream(pgcursus_internal.caller_ticket(), topic, _key, expected_version, event_type, _payload,
+                                       metadata, schema_version, event_id, producer_id, sequence, producer_epoch));
 END
 $$;
 

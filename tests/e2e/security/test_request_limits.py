@@ -273,8 +273,8 @@ def test_headers_are_converted_to_json_in_proportion_to_their_size(small):
     sql(  # only an import can store so many
         small.dsn,
         """SELECT pgcursus.create_topic('headers', 1); SET search_path = pgcursus_internal;
-           SELECT append_record((SELECT log_id FROM topic_definition('headers')), 0, NULL, 'v', NULL, NULL, NULL,
-                                header_block(jsonb_object_agg(to_hex(n), '')))
+           SELECT append((SELECT log_id FROM topic_definition('headers')), NULL, 0, 1, NULL, _payloads => '{v}',
+                         _headers => ARRAY[header_block(jsonb_object_agg(to_hex(n), ''))])
              FROM generate_series(0, 399999) n""",
     )
     with growth_below(small, 50 << 20):

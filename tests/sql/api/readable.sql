@@ -3,7 +3,8 @@ BEGIN;
 \ir ../helpers.sql
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 1) \g /dev/null
-SELECT append_record(log_id, 0, v.key, v.payload, 'e', NULL, NULL, header_block('{"a": "b"}'))
+SELECT append(log_id, NULL, 0, 1, NULL, _keys => array_of(v.key), _payloads => ARRAY[v.payload], _event_types => '{e}',
+              _headers => ARRAY[header_block('{"a": "b"}')])
   FROM topic_definition('t'),
        (VALUES (1, 'k'::bytea, '{"id": 7}'::bytea), (2, '\xff', 'plain'), (3, NULL, '\x00ff'), (4, '', 'null'), (5, 'k', NULL),
                (6, NULL, '"\\u0000"'), (7, NULL, convert_to(repeat('[', 100000), 'UTF8')), (8, NULL, '1e999999'))

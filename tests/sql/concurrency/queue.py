@@ -39,8 +39,8 @@ PROCESSED = """SELECT r.payload FROM results JOIN records r ON job LIKE concat('
 
 def append_round(session, number):
     session.run(
-        "SELECT pgcursus_internal.append_record((SELECT log_id FROM pgcursus_internal.topic_definition('t')), p, NULL,"
-        f" concat(p, '-', {number}, '-', n)::bytea, NULL, NULL, NULL)"
+        "SELECT pgcursus_internal.append((SELECT log_id FROM pgcursus_internal.topic_definition('t')), NULL, p, 1, NULL,"
+        f" _payloads => ARRAY[concat(p, '-', {number}, '-', n)::bytea])"
         f" FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {ROUND}) n"
     )
 

@@ -44,7 +44,7 @@ with Session() as observer:
     # Records are appended in rounds, so that the workers cannot finish before they have been killed.
     for number in range(RECORDS // ROUND):
         observer.run(
-            "SELECT append_record((SELECT log_id FROM topic_definition('t')), p, NULL, n::text::bytea, NULL, NULL, NULL)"
+            "SELECT append((SELECT log_id FROM topic_definition('t')), NULL, p, 1, NULL, _payloads => ARRAY[n::text::bytea])"
             f" FROM generate_series(0, {PARTITIONS - 1}) p, generate_series(1, {ROUND}) n"
         )
         wait_for_results(observer, (number + 0.3) * PARTITIONS * ROUND)

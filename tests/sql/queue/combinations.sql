@@ -33,7 +33,7 @@ SELECT a.status
               NULL, NULL, NULL, NULL, NULL, NULL, NULL, _headers => ARRAY[r.headers]) AS a \g /dev/null
 SELECT is((redrive('g', 't'), pg_temp.work('g', 't'))::text, '(0,)', 'nor_is_another_payload_with_genuine_headers');
 SELECT create_topic('own.dlq') \g /dev/null
-SELECT append_record(o.log_id, 0, r.key, r.payload, NULL, NULL, NULL, r.headers)
+SELECT append(o.log_id, NULL, 0, 1, NULL, _keys => array_of(r.key), _payloads => ARRAY[r.payload], _headers => ARRAY[r.headers])
   FROM topic_definition('t.dlq') t, stored_records(t.log_id, 0, '{[0,1)}') r, topic_definition('own.dlq') o \g /dev/null
 SELECT is_empty('TABLE dead_letters', 'the_view_shows_neither_forged_dead_letters_nor_copies_in_another_topic');
 SELECT is(dead_letters::text, '[]', 'nor_does_the_console') FROM show_dead_letters('g', 't.dlq', NULL, NULL, 10, 10);

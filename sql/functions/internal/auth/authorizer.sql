@@ -11,7 +11,7 @@
 --   entries_allow() decides. Otherwise policy_allows() applies the topic's auth_policy. authorize() raises the denial
 --   as an error, and is_authorized() filters the public views.
 --
---   The fast paths of publish(), take(), acknowledge() and decode_payload() inline open_to_all(), and skip the authorizer
+--   open_topic() and the fast paths of take(), acknowledge() and decode_payload() inline open_to_all(), and skip the authorizer
 --   if it returns a row. require_acls() and waive_acls_as() set whether a resource without entries is closed. See
 --   docs/operations/security.md#acls.
 --
@@ -195,7 +195,7 @@ LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT s.signing_secret
     FROM cluster_settings s
-   WHERE s.is_only AND is_restore_complete() AND is_unrestricted(_topic, _auth_policy) AND NOT s.requires_acls
+   WHERE is_restore_complete() AND is_unrestricted(_topic, _auth_policy) AND NOT s.requires_acls
      AND NOT (EXISTS (SELECT FROM acl_entries) AND (_uses_group OR has_acl_entries(_topic)))
 $$;
 

@@ -44,7 +44,7 @@ DECLARE
 BEGIN
   SELECT s.requires_acls OR EXISTS (SELECT FROM acl_entries) INTO _may_have_acls
     FROM cluster_settings s
-   WHERE s.is_only AND is_restore_complete() AND ticket_for(_role, s.signing_secret) = _ticket;
+   WHERE is_restore_complete() AND ticket_for(_role, s.signing_secret) = _ticket;
   IF NOT FOUND THEN
     PERFORM check_initial_rows();
     RAISE EXCEPTION USING ERRCODE = 'insufficient_privilege', MESSAGE = 'invalid caller ticket',
@@ -54,8 +54,7 @@ BEGIN
   IF cardinality(_roles) > 1 OR current_setting('pgcursus.acting_role', true) <> '' THEN  -- for audit()
     PERFORM set_config('pgcursus.acting_role', signed_setting('pgcursus.acting_role', _roles[2], statement_timestamp()), true);
   END IF;
-  -- These settings tell prepare_append() that a broker does part of its work, and any role can set them.
-  IF concat(current_setting('pgcursus.log_epoch', true), current_setting('pgcursus.busy_partition', true)) <> '' THEN
+  IF claims_to_be_broker() THEN
     PERFORM set_config('pgcursus.log_epoch', '', true), set_config('pgcursus.busy_partition', '', true)
        FROM unnest(_roles) r WHERE NOT has_function_privilege(r, 'pgcursus_internal.check_log_epoch'::regproc, 'EXECUTE');
   END IF;
@@ -75,6 +74,13 @@ BEGIN
           SELECT coalesce((SELECT t.ticket FROM pgcursus_internal.caller_tickets t), ''));
 END
 $$;
+
+-- claims_to_be_broker: whether the session has a setting that tells prepare_append() that a broker does part of its work.
+-- Any role can set them, so a call that appends needs verified_caller() while this is true.
+CREATE OR REPLACE FUNCTION pgcursus_internal.claims_to_be_broker()
+RETURNS boolean
+LANGUAGE sql STABLE
+RETURN concat(current_setting('pgcursus.log_epoch', true), current_setting('pgcursus.busy_partition', true)) <> '';
 
 -- omitted: the default of an argument for which NULL does not mean that it was omitted.
 -- A fixed text could be the key that an application's user has chosen. A default of another type would need a new function,

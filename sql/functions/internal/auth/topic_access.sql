@@ -7,7 +7,8 @@
 --
 -- Design
 --   readable_topic() and writable_topic() call authorized_topic(), which returns the definition or raises the error.
---   append_rejection() and is_publishable() tell whether a topic accepts records at all.
+--   open_topic() serves the frequent writes without a ticket, if the topic is open to every writer.
+--   append_rejection() tells whether a topic accepts records at all.
 --
 --   A topic becomes a dead-letter topic when a queue first uses it as one, and then has the name of its source in the column
 --   dead_letters_of. Its own name means nothing, because applications call their topics NAME.dlq too. source_policy(),
@@ -37,17 +38,43 @@ END
 $$;
 
 -- writable_topic: returns the definition of a topic to which a caller may write.
+-- Returns:   the definition, with the limits of record_limits().
 -- Errors:    as authorized_topic(); object_not_in_prerequisite_state with the message of append_rejection().
--- Tables:    topic_definitions (read).
+-- Tables:    topic_definitions, topic_defaults (read).
 CREATE OR REPLACE FUNCTION pgcursus_internal.writable_topic(_caller pgcursus_internal.sql_caller, _topic text, _partition int)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
 DECLARE
-  _found CONSTANT topic_definitions := authorized_topic(_caller, 'produce', _topic, _partition);
+  _found topic_definitions := authorized_topic(_caller, 'produce', _topic, _partition);
 BEGIN
   IF append_rejection(_found) IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = append_rejection(_found);
+  END IF;
+  SELECT l.max_batch_bytes, l.min_in_sync_replicas INTO _found.max_batch_bytes, _found.min_in_sync_replicas
+    FROM record_limits(_found.max_batch_bytes, _found.min_in_sync_replicas) l;
+  RETURN _found;
+END
+$$;
+
+-- open_topic: the result of writable_topic() if that is the same for every caller, without the cost of a ticket.
+-- Returns:   NULL if the request is invalid, or the authorizer has to decide.
+-- Tables:    topic_definitions, topic_defaults (read), and as open_to_all().
+-- A join of these tables costs more to start than the two queries, and t.* more than the whole row.
+CREATE OR REPLACE FUNCTION pgcursus_internal.open_topic(_topic text, _partition int)
+RETURNS pgcursus_internal.topic_definitions
+LANGUAGE plpgsql STABLE
+AS $$
+#print_strict_params off
+DECLARE
+  _found topic_definitions := (SELECT t FROM topic_definitions t WHERE t.name = _topic);
+BEGIN
+  SELECT l.max_batch_bytes, l.min_in_sync_replicas INTO _found.max_batch_bytes, _found.min_in_sync_replicas
+    FROM record_limits(_found.max_batch_bytes, _found.min_in_sync_replicas) l
+   WHERE EXISTS (SELECT FROM open_to_all(_topic, _found.auth_policy, false));
+  IF NOT FOUND OR append_rejection(_found) IS NOT NULL OR _partition NOT BETWEEN 0 AND _found.partition_count - 1 THEN
+    RETURN NULL;
   END IF;
   RETURN _found;
 END
@@ -65,14 +92,6 @@ AS $$
     WHEN _topic.is_importing
       THEN 'topic "' || _topic.name || '" is read-only until the cut-over of its import (pgcursus import --cut-over)'
   END
-$$;
-
--- is_publishable: whether a topic accepts records that are not events of a stream.
-CREATE OR REPLACE FUNCTION pgcursus_internal.is_publishable(_topic pgcursus_internal.topic_definitions)
-RETURNS boolean
-LANGUAGE sql IMMUTABLE
-AS $$
-  SELECT append_rejection(_topic) IS NULL AND NOT _topic.aggregate_replay
 $$;
 
 -- has_dead_letter_suffix: tests whether a topic of this name could be a dead-letter topic.
@@ -208,11 +227,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.authorized_topic(
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
-#print_strict_params off
 DECLARE
-  _found topic_definitions;
+  _found CONSTANT topic_definitions := (SELECT t FROM topic_definitions t WHERE t.name = _topic);
 BEGIN
-  SELECT t.* INTO _found FROM topic_definitions t WHERE t.name = _topic;
   IF _found.name IS NULL OR _partition NOT BETWEEN 0 AND _found.partition_count - 1
      OR find_denial(_caller, _operation, 'topic', _topic, _found) IS NOT NULL THEN
     PERFORM authorize(_caller, _operation, 'topic', _topic);
@@ -220,4 +237,14 @@ BEGIN
   END IF;
   RETURN _found;
 END
+$$;
+
+-- record_limits (private): max.message.bytes and min.insync.replicas for records from SQL: a topic's own, or else the brokers'.
+-- Tables:    topic_defaults (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.record_limits(_max_batch_bytes int, _min_in_sync_replicas int)
+RETURNS TABLE (max_batch_bytes int, min_in_sync_replicas int)
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT coalesce(_max_batch_bytes, nullif(d.max_batch_bytes, -1)), coalesce(_min_in_sync_replicas, d.min_in_sync_replicas)
+    FROM pgcursus_internal.topic_defaults d
 $$;

@@ -104,14 +104,20 @@ $$;
 -- A table gets its indexes after its rows, so the data is complete once every table has an index. That test is too slow
 -- for every call. A restore fills materialized views last of all, so a file size answers the question afterwards.
 -- If the schema was restored first, the indexes precede the rows. The table that is loaded last then answers it.
--- There is no SET clause, so that it can be inlined.
+--
+-- Reading two file sizes still takes four system calls, so a session remembers a finished restore in its plan.
 CREATE OR REPLACE FUNCTION pgcursus_internal.is_restore_complete()
 RETURNS boolean
-LANGUAGE sql VOLATILE
+LANGUAGE plpgsql VOLATILE
 AS $$
-  SELECT pg_catalog.pg_relation_size('pgcursus_internal.zz_last_table'::pg_catalog.regclass, 'main') OPERATOR(pg_catalog.>) 0
-     AND (pg_catalog.pg_relation_size('pgcursus_internal.restore_marker'::pg_catalog.regclass, 'main') OPERATOR(pg_catalog.>) 0
-          OR pgcursus_internal.has_all_indexes())
+BEGIN
+  IF pgcursus_internal.was_filled_when_planned('pgcursus_internal.zz_last_table')
+     AND pgcursus_internal.was_filled_when_planned('pgcursus_internal.restore_marker') THEN
+    RETURN true;
+  END IF;
+  RETURN pgcursus_internal.is_filled('pgcursus_internal.zz_last_table')
+     AND (pgcursus_internal.is_filled('pgcursus_internal.restore_marker') OR pgcursus_internal.has_all_indexes());
+END
 $$;
 
 -- reject_record_change: the action of the rules on the views records and raw_records, which cannot be changed.
@@ -133,6 +139,26 @@ BEGIN
   RAISE feature_not_supported USING
     MESSAGE = format('%s is not supported on view "%s"', _command, _view),
     HINT = 'Add a record with pgcursus.publish(). Delete records with pgcursus.erase(), or the oldest with "pgcursus topic trim".';
+END
+$$;
+
+-- is_filled (private): whether a relation has a page.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_filled(_relation regclass)
+RETURNS boolean
+LANGUAGE sql VOLATILE
+RETURN pg_relation_size(_relation, 'main') > 0;
+
+-- was_filled_when_planned (private): is_filled(), evaluated once for a plan.
+--
+-- It is declared IMMUTABLE so that the planner replaces it by its result. A relation loses its pages only by TRUNCATE, REFRESH,
+-- VACUUM or DROP. Each invalidates every plan that has the relation as a regclass constant (fix_expr_common() in PostgreSQL's
+-- setrefs.c), so only false can be outdated.
+CREATE OR REPLACE FUNCTION pgcursus_internal.was_filled_when_planned(_relation regclass)
+RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+AS $$
+BEGIN
+  RETURN pgcursus_internal.is_filled(_relation);
 END
 $$;
 

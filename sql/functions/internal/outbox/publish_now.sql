@@ -6,7 +6,7 @@
 --   caller's snapshot may also show an old log end offset.
 --
 -- Design
---   append_now() validates one record, and append_record() appends it after flush_outbox() has locked the partition and
+--   append_now() validates one record, and appends it after flush_outbox() has locked the partition and
 --   appended its outbox records. append_batch_now() groups its records into batches as the relay does, and appends them
 --   one partition at a time.
 --
@@ -23,9 +23,10 @@
 
 -- append_now: implements publish_now() for a key and payload that are already bytea.
 --
--- Returns:   the record's offset.
+-- Arguments: _ticket  from caller_ticket(), or NULL to save its cost.
+-- Returns:   the record's offset. Without a ticket: NULL, with nothing written, unless open_topic() finds the topic.
 -- Errors:    as publish_now().
--- Tables:    as append_record().
+-- Tables:    as flush_outbox() and append().
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_now(
   _ticket text, _topic text, _key bytea, _payload bytea, _partition int, _event_type text, _metadata text,
   _created_at timestamptz, _headers jsonb)
@@ -37,21 +38,30 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 DECLARE
   _block  CONSTANT pg_catalog.bytea := header_block(_headers);
+  _bytes  int := record_size(_key, _payload, _block, _event_type, _metadata);
   _found  pgcursus_internal.topic_definitions;
   _chosen int;
   _result pgcursus_internal.append_result;
 BEGIN
+  LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   PERFORM FROM batch_storage_guard;
   LOOP
-    _found := publishable_topic(verified_caller(_ticket), _topic, _partition);
-    PERFORM admit_record(_found.name, _found.max_batch_bytes, record_size(_key, _payload, _block, _event_type, _metadata),
-                         int_at(_block, 1), _is_keyless_tombstone => coalesce(_key, _payload) IS NULL,
-                         _min_in_sync => _found.min_in_sync_replicas);
+    _found := CASE WHEN _ticket IS NOT NULL THEN publishable_topic(verified_caller(_ticket), _topic, _partition)
+                   WHEN NOT claims_to_be_broker() THEN open_topic(_topic, _partition) END;
+    IF _found.aggregate_replay IS NOT FALSE THEN
+      RETURN NULL;
+    END IF;
+    _bytes := admit_record(_found.name, _found.max_batch_bytes, _bytes, int_at(_block, 1),
+                           _is_keyless_tombstone => coalesce(_key, _payload) IS NULL, _min_in_sync => _found.min_in_sync_replicas);
     IF pg_sequence_last_value('storage_over_limit') > 0 THEN
       PERFORM check_storage_limit() WHERE NOT is_exempt_from_storage_limit(_found.log_id, ARRAY[_key], ARRAY[_payload]);
     END IF;
     _chosen := choose_partition(_found.partitioner, _found.partition_count, _partition, _key);
-    _result := append_record(_found.log_id, _chosen, _key, _payload, _event_type, _metadata, _created_at, _block);
+    PERFORM flush_outbox(_found.log_id, _chosen);
+    _result := append(
+      _found.log_id, NULL, _chosen, 1, _bytes, _payloads => ARRAY[_payload], _keys => array_of(_key),
+      _timestamps => array_of(floor(extract(epoch FROM _created_at) * 1000)::bigint),
+      _event_types => array_of(_event_type), _metadata => array_of(_metadata), _headers => array_of(_block));
     EXIT WHEN _result.status <> 'stale_topic';  -- otherwise the topic's log was replaced: retry
   END LOOP;
   IF _result.status <> 'appended' THEN
@@ -162,26 +172,5 @@ BEGIN
         MESSAGE = format('partition %s of topic "%s" was appended to concurrently', _partition, topic_of_log(_log_id)),
         HINT = 'Retry the transaction.';
   END;
-END
-$$;
-
--- append_record (private): appends one record, without a producer ID, as a single batch after the partition's outbox records.
---
--- Errors:    as flush_outbox() and append().
--- Tables:    as flush_outbox() and append().
-CREATE OR REPLACE FUNCTION pgcursus_internal.append_record(
-  _log_id bigint, _partition int, _key bytea, _payload bytea, _event_type text, _metadata text,
-  _timestamp timestamptz, _headers bytea DEFAULT NULL)
-RETURNS pgcursus_internal.append_result
-LANGUAGE plpgsql VOLATILE
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-AS $$
-BEGIN
-  PERFORM flush_outbox(_log_id, _partition);
-  RETURN append(
-    _log_id, NULL, _partition, 1, record_size(_key, _payload, _headers, _event_type, _metadata),
-    _payloads => ARRAY[_payload], _keys => array_of(_key),
-    _timestamps => array_of(floor(extract(epoch FROM _timestamp) * 1000)::bigint),
-    _event_types => array_of(_event_type), _metadata => array_of(_metadata), _headers => array_of(_headers));
 END
 $$;

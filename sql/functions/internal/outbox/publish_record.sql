@@ -104,7 +104,10 @@ AS $$
 DECLARE
   _row pg_catalog.jsonb;
 BEGIN
-  IF pg_catalog.pg_typeof(_value) OPERATOR(pg_catalog.=) pg_catalog.pg_typeof(NULL::pg_catalog.record) THEN
+  IF pg_catalog.pg_typeof(_value) OPERATOR(pg_catalog.=) ANY (ARRAY[
+       pg_catalog.pg_typeof(NULL::int), pg_catalog.pg_typeof(NULL::bigint), pg_catalog.pg_typeof(NULL::pg_catalog.uuid)]) THEN
+    RETURN pg_catalog.convert_to(_value::pg_catalog.text, 'UTF8');  -- as in bytes_of_each()
+  ELSIF pg_catalog.pg_typeof(_value) OPERATOR(pg_catalog.=) pg_catalog.pg_typeof(NULL::pg_catalog.record) THEN
     _row := pg_catalog.convert_from(pgcursus_internal.bytes_of(_value), 'UTF8')::pg_catalog.jsonb;
     IF _row OPERATOR(pg_catalog.?) 'f1' THEN
       RETURN pgcursus_internal.bytes_of(pg_catalog.jsonb_path_query_array(_row, 'strict $.*'));
@@ -134,15 +137,15 @@ $$;
 -- publishable_topic: returns the definition of a topic to which a caller may publish.
 --
 -- Errors:    as writable_topic(); feature_not_supported for an aggregate_replay topic.
--- Tables:    topic_definitions (read).
+-- Tables:    as writable_topic().
 CREATE OR REPLACE FUNCTION pgcursus_internal.publishable_topic(_caller pgcursus_internal.sql_caller, _topic text, _partition int)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-  _found topic_definitions := writable_topic(_caller, _topic, _partition);
+  _found CONSTANT topic_definitions := writable_topic(_caller, _topic, _partition);
 BEGIN
-  IF NOT is_publishable(_found) THEN
+  IF _found.aggregate_replay THEN
     RAISE EXCEPTION USING ERRCODE = 'feature_not_supported',
       MESSAGE = format('cannot publish to aggregate_replay topic "%s"', _found.name),
       HINT = 'Use append_stream().';
@@ -153,13 +156,13 @@ $$;
 
 -- admit_record: applies the rules for records to one from SQL (docs/operations/sizing.md#rules-for-records).
 --
--- Arguments: _topic; _max_batch_bytes, _min_in_sync  the topic's own configs, which may be NULL;
+-- Arguments: _topic; _max_batch_bytes, _min_in_sync  from writable_topic() or open_topic();
 --            _bytes  the record_size(); _header_count, _idempotency_key_bytes  NULL if there are none;
 --            _is_keyless_tombstone  the key and the payload are NULL. For several records, pass the maximum of each.
 -- Returns:   _bytes.
 -- Errors:    invalid_parameter_value; insufficient_resources if the commit waits for standbys, like acks=all, and would have
 --            fewer copies than min.insync.replicas.
--- Tables:    topic_defaults, topic_definitions (read), and as describe_missing_copies().
+-- Tables:    topic_definitions (read), and as describe_missing_copies().
 --
 -- record_rules_check() in the broker is the counterpart. A record must fit in one 64 MiB frame with its other fields.
 CREATE OR REPLACE FUNCTION pgcursus_internal.admit_record(
@@ -168,13 +171,9 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.admit_record(
 RETURNS int
 LANGUAGE plpgsql STABLE
 AS $$
-#print_strict_params off
 DECLARE
   _shortage text;
 BEGIN
-  SELECT coalesce(_max_batch_bytes, nullif(d.max_batch_bytes, -1)), coalesce(_min_in_sync, d.min_in_sync_replicas)
-    INTO _max_batch_bytes, _min_in_sync
-    FROM topic_defaults d;
   IF _bytes > 66060288 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('record size %s exceeds the maximum of 66060288 bytes', _bytes);
@@ -228,19 +227,18 @@ RETURNS bigint
 LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
 AS $$
 DECLARE
-  _tail CONSTANT int := octet_length(_key) % 4;  -- the bytes after the last whole word
-  _hash bigint := x'9747b28c'::bigint # octet_length(_key);
-  _word bigint;
+  _length CONSTANT int := octet_length(_key);
+  _hash   bigint := x'9747b28c'::bigint # _length;
+  _word   bigint;
 BEGIN
-  FOR _i IN 0 .. octet_length(_key) - 4 BY 4 LOOP
+  FOR _i IN 0 .. _length - 4 BY 4 LOOP
     _word := ((get_byte(_key, _i) + get_byte(_key, _i + 1) * 256 + get_byte(_key, _i + 2) * 65536
                + get_byte(_key, _i + 3) * 16777216::bigint) * 1540483477) & 4294967295;
     _hash := ((_hash * 1540483477) # ((_word # (_word >> 24)) * 1540483477)) & 4294967295;
   END LOOP;
-  IF _tail > 0 THEN
-    _hash := ((_hash # get_byte(_key, octet_length(_key) - _tail)
-                     # CASE WHEN _tail > 1 THEN get_byte(_key, octet_length(_key) - _tail + 1) * 256 ELSE 0 END
-                     # CASE WHEN _tail > 2 THEN get_byte(_key, octet_length(_key) - 1) * 65536 ELSE 0 END) * 1540483477) & 4294967295;
+  IF _length % 4 > 0 THEN
+    _key := substr(_key, (_length & -4) + 1) || decode('0000', 'hex');  -- the rest, padded to three bytes
+    _hash := ((_hash # (get_byte(_key, 0) + get_byte(_key, 1) * 256 + get_byte(_key, 2) * 65536)) * 1540483477) & 4294967295;
   END IF;
   _hash := ((_hash # (_hash >> 13)) * 1540483477) & 4294967295;
   RETURN (_hash # (_hash >> 15)) & 2147483647;

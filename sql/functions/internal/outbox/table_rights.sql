@@ -89,10 +89,8 @@ BEGIN
       MESSAGE = format('role %s, which owns table %s, may not publish', _owner, _source),
       HINT = format('Grant role %s to the owner.', writer_role());
   END IF;
-  SELECT t.* INTO _open  -- as in publish(), a topic that is open to every writer needs no authorizer
-    FROM topic_definitions t, open_to_all(t.name, t.auth_policy, false)
-   WHERE t.name = _topic AND is_publishable(t);
-  IF FOUND THEN
+  _open := open_topic(_topic, NULL);
+  IF NOT _open.aggregate_replay THEN
     RETURN _open;
   END IF;
   RETURN publishable_topic(caller_with_roles(CASE WHEN _is_approved THEN ARRAY[_owner] ELSE outbox_roles(_source, _topic) END),

@@ -75,14 +75,15 @@ SET enable_sort = off
 AS $$
 #print_strict_params off
 DECLARE
-  _count    int := cardinality(_keys);
-  _accepted int;
-  _statuses pgcursus_internal.append_status[];
-  _values   bigint[];
-  _keep     boolean[];
-  _result   pgcursus_internal.append_result;
-  _inserted int;
-  _original bigint;
+  _count      int := cardinality(_keys);
+  _accepted   int;
+  _statuses   pgcursus_internal.append_status[];
+  _values     bigint[];
+  _keep       boolean[];
+  _byte_count int;
+  _result     pgcursus_internal.append_result;
+  _inserted   int;
+  _original   bigint;
 BEGIN
   IF _count IS NULL OR _count < 1 OR cardinality(_payloads) IS DISTINCT FROM _count
      OR cardinality(_event_ids) <> _count OR (_event_ids IS NOT NULL AND _count <> 1 AND NOT _is_run) THEN
@@ -166,8 +167,11 @@ BEGIN
     _sequence := _sequence + (_count - _accepted);  -- the duplicates of a run precede its new events
   END IF;
 
+  IF _accepted = 1 THEN  -- saves append() a query
+    _byte_count := record_size(_keys[1], _payloads[1], NULL, _event_types[1], _metadata[1], _event_ids[1], _payload_digests[1], _producer_id);
+  END IF;
   _result := append(
-    _log_id, _revision, _partition, _accepted, NULL, _idempotent => _event_ids IS NOT NULL,
+    _log_id, _revision, _partition, _accepted, _byte_count, _idempotent => _event_ids IS NOT NULL,
     _require_isr => _require_isr, _min_insync => _min_insync, _producer_id => _producer_id, _producer_epoch => _producer_epoch,
     _first_sequence => _sequence, _last_sequence => _sequence + (_accepted - 1), _payloads => _payloads, _keys => _keys,
     _event_types => _event_types, _schema_versions => _schema_versions, _aggregate_versions => _versions,
@@ -208,6 +212,8 @@ $$;
 
 -- append_to_stream: implements append_stream() for a key and payload that are already bytea.
 --
+-- Arguments: _ticket  from caller_ticket(), or NULL to save its cost.
+-- Returns:   as append_stream(). Without a ticket: NULL, with nothing written, unless open_topic() finds the topic.
 -- Errors:    as append_stream().
 -- Tables:    as append_stream().
 CREATE OR REPLACE FUNCTION pgcursus_internal.append_to_stream(
@@ -223,10 +229,17 @@ DECLARE
   _topic     pgcursus_internal.topic_definitions;
   _partition int;
 BEGIN
+  LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   PERFORM FROM batch_storage_guard;
-  _topic := stream_topic(writable_topic(verified_caller(_ticket), _topic_name, NULL));
-  PERFORM admit_events(_topic, _key, _expected_version, ARRAY[_event_type], ARRAY[_payload], ARRAY[_metadata],
-                       ARRAY[_schema_version], ARRAY[_event_id], _producer_id, _sequence, _producer_epoch);
+  _topic := CASE WHEN _ticket IS NOT NULL THEN stream_topic(writable_topic(verified_caller(_ticket), _topic_name, NULL))
+                 WHEN NOT claims_to_be_broker() THEN open_topic(_topic_name, NULL) END;
+  IF _topic.event_sourcing IS NOT TRUE THEN
+    RETURN NULL;
+  END IF;
+  PERFORM admit_events(
+    _topic, _key, _expected_version, _producer_id, _sequence, _producer_epoch, _count => 1,
+    _are_valid => is_valid_event(_payload, _schema_version), _have_ids => is_valid_event_id(_event_id),
+    _max_bytes => record_size(_key, _payload, NULL, _event_type, _metadata, _event_id, NULL, _producer_id));
   _partition := stream_partition(_topic, _key);
   PERFORM flush_outbox(_topic.log_id, _partition);
   RETURN append_event_run(
@@ -267,8 +280,13 @@ BEGIN
   PERFORM check_batch(_topic, NULL, _payloads, ARRAY[
     cardinality(_event_types), cardinality(_metadata), cardinality(_schema_versions), cardinality(_event_ids)]);
   _schema_versions := coalesce(_schema_versions, array_fill(1::bigint, ARRAY[_count]));
-  PERFORM admit_events(_topic, _key, _expected_version, _event_types, _payloads, _metadata, _schema_versions, _event_ids,
-                       _producer_id, _sequence, _producer_epoch);
+  PERFORM admit_events(
+            _topic, _key, _expected_version, _producer_id, _sequence, _producer_epoch, _count,
+            _are_valid => bool_and(is_valid_event(e.payload, e.schema_version)), _have_ids => bool_and(is_valid_event_id(e.event_id)),
+            _max_bytes => max(record_size(_key, e.payload, NULL, e.event_type, e.metadata, e.event_id, NULL, _producer_id)),
+            _event_ids => _event_ids)
+     FROM (SELECT unnest(_event_types), unnest(_payloads), unnest(_metadata), unnest(_schema_versions), unnest(_event_ids))
+          AS e (event_type, payload, metadata, schema_version, event_id);
   IF NOT _topic.aggregate_replay THEN
     _sequence := NULL;
   END IF;
@@ -343,6 +361,9 @@ AS $$
 DECLARE
   _partition int;
 BEGIN
+  IF _topic.partition_count = 1 THEN
+    RETURN 0;
+  END IF;
   SELECT v.partition INTO _partition
     FROM stream_versions v
    WHERE v.log_id = _topic.log_id AND v.stream_key = short_key(_key)
@@ -496,31 +517,22 @@ $$;
 
 -- admit_events (private): validates the arguments of append_stream() or append_stream_batch().
 --
--- Arguments: as append_batch_to_stream(). The arrays are NULL or have the same length.
+-- Arguments: _count  the number of events; _are_valid, _have_ids  is_valid_event() and is_valid_event_id() for all of them;
+--            _max_bytes  their greatest record_size() without a digest; _event_ids  needed for several events;
+--            the others  as append_batch_to_stream().
 -- Errors:    invalid_parameter_value; unique_violation if an event ID is repeated; as admit_record().
 -- Tables:    as admit_record().
 CREATE OR REPLACE FUNCTION pgcursus_internal.admit_events(
-  _topic pgcursus_internal.topic_definitions, _key bytea, _expected_version bigint, _event_types text[], _payloads bytea[],
-  _metadata text[], _schema_versions bigint[], _event_ids text[], _producer_id text, _sequence bigint, _producer_epoch bigint)
+  _topic pgcursus_internal.topic_definitions, _key bytea, _expected_version bigint, _producer_id text, _sequence bigint,
+  _producer_epoch bigint, _count int, _are_valid boolean, _have_ids boolean, _max_bytes int, _event_ids text[] DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql STABLE
 AS $$
-#print_strict_params off
 DECLARE
-  _count     CONSTANT int := coalesce(cardinality(_payloads), 0);
-  _max_first CONSTANT bigint := 9223372036854775807 - greatest(_count - 1, 0);  -- of versions or sequences that fit a bigint
-  _digest    CONSTANT text := CASE WHEN _topic.aggregate_replay THEN repeat('0', 64) END;  -- only its length matters
-  _is_valid  boolean;
-  _has_ids   boolean;
-  _max_bytes int;
+  _max_first    CONSTANT bigint := 9223372036854775807 - greatest(_count - 1, 0);  -- of versions or sequences that fit a bigint
+  _digest_bytes CONSTANT int := CASE WHEN _topic.aggregate_replay THEN 64 ELSE 0 END;
 BEGIN
-  SELECT bool_and(coalesce(octet_length(e.payload), 0) > 0 AND coalesce(e.schema_version, -1) BETWEEN 0 AND 4294967295),
-         bool_and(coalesce(octet_length(e.event_id), 0) BETWEEN 1 AND 65535),
-         max(record_size(_key, e.payload, NULL, e.event_type, e.metadata, e.event_id, _digest, _producer_id))
-    INTO _is_valid, _has_ids, _max_bytes
-    FROM (SELECT unnest(_event_types), unnest(_payloads), unnest(_metadata), unnest(_schema_versions), unnest(_event_ids))
-         AS e (event_type, payload, metadata, schema_version, event_id);
-  IF coalesce(octet_length(_key), 0) NOT BETWEEN 1 AND 65535 OR _expected_version IS NULL OR NOT _is_valid THEN
+  IF coalesce(octet_length(_key), 0) NOT BETWEEN 1 AND 65535 OR _expected_version IS NULL OR NOT _are_valid THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = 'key, expected_version and payload must be given, and schema_version must be 0 to 4294967295',
       HINT = 'The key must have 1 to 65535 bytes, and the payload must not be empty.';
@@ -528,10 +540,10 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('expected_version and sequence must not exceed %s for %s events', _max_first, _count);
   END IF;
-  PERFORM admit_record(_topic.name, _topic.max_batch_bytes, _max_bytes, NULL, _min_in_sync => _topic.min_in_sync_replicas);
+  _max_bytes := admit_record(_topic.name, _topic.max_batch_bytes, _max_bytes + _digest_bytes, NULL, _min_in_sync => _topic.min_in_sync_replicas);
   IF NOT _topic.aggregate_replay THEN
     RETURN;
-  ELSIF NOT _has_ids OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1 OR coalesce(_producer_epoch, -1) < 0 THEN
+  ELSIF NOT _have_ids OR coalesce(_producer_id, '') = '' OR coalesce(_sequence, 0) < 1 OR coalesce(_producer_epoch, -1) < 0 THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value',
       MESSAGE = format('topic "%s" requires event_id, producer_id, a sequence of 1 or more and a'
                        ' producer_epoch of 0 or more', _topic.name);
@@ -542,6 +554,18 @@ BEGIN
   END IF;
 END
 $$;
+
+-- is_valid_event (private): whether an event has a payload and a schema version that CRS2 can return.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_valid_event(_payload bytea, _schema_version bigint)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN (octet_length(_payload) > 0 AND _schema_version BETWEEN 0 AND 4294967295) IS TRUE;
+
+-- is_valid_event_id (private): whether an event has the ID that a topic with aggregate_replay requires.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_valid_event_id(_event_id text)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN (octet_length(_event_id) BETWEEN 1 AND 65535) IS TRUE;
 
 -- append_event_run (private): appends consecutive events of one stream as one row, or raises an error.
 --
