@@ -54,14 +54,10 @@ BEGIN
          (_epoch + q.leader_epoch)::int,
          CASE WHEN q.end_offset IS NULL THEN NULL
               WHEN _epoch = 0 THEN q.first_epoch
-              -- As epoch_of_offset().
-              ELSE greatest(q.first_epoch,
-                            (SELECT coalesce(min(e.epoch), _epoch) FROM log_epoch_ends e
-                              WHERE e.log_id = q.log_id AND e.partition = q.partition
-                                AND e.end_offset > coalesce(q.found_offset, q.earliest_offset))) END,
-         (SELECT EXISTS (SELECT FROM log_epoch_ends))
-           AND EXISTS (SELECT FROM log_epoch_ends e
-                        WHERE e.log_id = q.log_id AND e.partition = q.partition AND e.end_offset > q.end_offset),
+              ELSE greatest(q.first_epoch, coalesce(
+                     (SELECT e.epoch FROM next_epoch_end(q.log_id, q.partition, coalesce(q.found_offset, q.earliest_offset)) e),
+                     _epoch)) END,
+         (SELECT EXISTS (SELECT FROM log_epoch_ends)) AND EXISTS (SELECT FROM next_epoch_end(q.log_id, q.partition, q.end_offset)),
          CASE WHEN q.wanted >= 0 THEN (
            SELECT array_agg(r.location)
              FROM remote_blocks_at_timestamp(

@@ -48,7 +48,7 @@
 --            producer_epoch     the epoch of the batch's transaction if it has one, otherwise the batch's own.
 -- Errors:    as check_storage_snapshot().
 -- Tables:    topic_definitions, partition_states, newest_batches, record_batches, transaction_states,
---            transaction_partitions, stable_offset_floors, remote_objects (read).
+--            transaction_partitions, stable_offset_floors, remote_objects (read), and as epochs_between().
 --
 -- The index of unresolved transactions keeps dead entries while an old snapshot exists. The last stable offset never
 -- decreases, so _known_stable lets the search skip them. Without it, the search starts as in first_unstable_offset().
@@ -88,6 +88,10 @@ DECLARE
   _batches    pg_catalog.refcursor;
   _is_newest  boolean;
   _first_epoch int;
+  _last_offset bigint;  -- of the last batch
+  _epochs     int[];    -- from epochs_between(); NULL if the log has only its first epoch
+  _epoch_ends bigint[];
+  _found      pg_catalog.record;
   _committed_limit bigint;
 BEGIN
   IF pg_is_in_recovery() OR current_setting('transaction_isolation') <> 'read committed' THEN
@@ -123,8 +127,8 @@ BEGIN
     remote_blocks := ARRAY(SELECT r.location FROM remote_blocks(_log_id, _partition, _from_offset, local_start_offset, 40) r);
   ELSIF _max_records > 0 AND _from_offset >= local_start_offset AND _from_offset < _limit THEN
     -- A consumer at the tail usually lacks only this row, and needs no loop.
-    SELECT b.base_offset, CASE WHEN b.last_offset + 1 >= _limit THEN b.base_offset END
-      INTO _first_base, _last_base
+    SELECT b.base_offset, CASE WHEN b.last_offset + 1 >= _limit THEN b.base_offset END, b.last_offset
+      INTO _first_base, _last_base, _last_offset
       FROM newest_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition
        AND b.base_offset BETWEEN local_start_offset AND _from_offset
@@ -166,6 +170,7 @@ BEGIN
         _records := least(0, _batch.base_offset - _from_offset);
       END IF;
       _last_base := _batch.base_offset;
+      _last_offset := _batch.last_offset;
       _records := _records + _batch.record_count;
       EXIT WHEN _records >= _max_records;
     END LOOP;
@@ -175,6 +180,11 @@ BEGIN
   IF _last_base IS NULL THEN
     RETURN NEXT;
     RETURN;
+  END IF;
+  IF log_epoch > _first_epoch THEN
+    _found := epochs_between(_log_id, _partition, _from_offset, _last_offset, log_epoch);
+    _epochs := _found.epochs;
+    _epoch_ends := _found.ends;
   END IF;
   -- Both branches run the same query. Reading only the newest storage table costs half as much.
   -- OFFSET 0 forces an index lookup for each batch. A plain join that was planned while transaction_states had a few rows reads
@@ -192,8 +202,7 @@ BEGIN
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
            b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
-           CASE WHEN log_epoch = _first_epoch THEN _first_epoch
-                ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
+           greatest(_epochs[1 + width_bucket(b.last_offset, _epoch_ends)], _first_epoch),
            log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
            b.max_timestamp, local_start_offset, remote_blocks
       FROM newest_batches b
@@ -213,8 +222,7 @@ BEGIN
            b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences, b.producer_ids,
            b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
            b.payload_digests, b.metadata, x.transactional_id, b.headers, b.append_delays,
-           CASE WHEN log_epoch = _first_epoch THEN _first_epoch
-                ELSE greatest(epoch_of_offset(_log_id, _partition, b.last_offset), _first_epoch) END,
+           greatest(_epochs[1 + width_bucket(b.last_offset, _epoch_ends)], _first_epoch),
            log_end_offset, log_epoch, known_epoch_end, b.compression, b.packed, b.packed_timestamp, b.packed_skip,
            b.max_timestamp, local_start_offset, remote_blocks
       FROM record_batches b
@@ -232,10 +240,10 @@ $$;
 --            _max_bytes  limit on the size of all batches.
 -- Returns:   batches that begin at or after the offsets, with the columns as in fetch_batches().
 -- Errors:    none.
--- Tables:    partition_states, newest_batches, log_epochs (read), and as replication_limit() and epoch_of_offset().
+-- Tables:    partition_states, newest_batches, log_epochs, log_epoch_ends (read), and as replication_limit().
 --
--- It returns only batches of the newest storage table that belong to no transaction, and at most 64 of a partition. A
--- missing batch says nothing about the log: consumers get it from fetch_batches().
+-- It returns only batches of the current log epoch and the newest storage table that belong to no transaction, and at most 64
+-- of a partition. A missing batch says nothing about the log: consumers get it from fetch_batches().
 CREATE OR REPLACE FUNCTION pgcursus_internal.fetch_tails(
   _log_ids bigint[], _partitions int[], _from_offsets bigint[], _max_bytes bigint)
 RETURNS TABLE (
@@ -258,9 +266,7 @@ BEGIN
          b.producer_epoch, b.first_sequence, b.last_sequence, b.offset_deltas, b.payloads, b.keys, b.timestamps, b.sequences,
          b.producer_ids, b.producer_epochs, b.event_types, b.schema_versions, b.aggregate_versions, b.event_ids,
          b.payload_digests, b.metadata, b.headers, b.append_delays, b.compression, b.packed, b.packed_timestamp,
-         b.packed_skip, b.max_timestamp,
-         CASE WHEN (SELECT max(e.epoch) FROM log_epochs e) <= b.first_epoch THEN b.first_epoch
-              ELSE greatest(epoch_of_offset(b.log_id, b.partition, b.last_offset), b.first_epoch) END
+         b.packed_skip, b.max_timestamp, greatest((SELECT max(e.epoch) FROM log_epochs e), b.first_epoch)
     FROM (SELECT n.*, sum(n.byte_count + 256 + 8 * n.record_count) OVER (ROWS UNBOUNDED PRECEDING) AS total_bytes
             FROM unnest(_log_ids, _partitions, _from_offsets) AS w (log_id, partition, from_offset)
            CROSS JOIN LATERAL (
@@ -270,7 +276,10 @@ BEGIN
                         SELECT n.*
                           FROM newest_batches n
                          WHERE n.log_id = w.log_id AND n.partition = w.partition
-                           AND n.base_offset >= greatest(w.from_offset, p.earliest_offset)
+                           AND n.base_offset >= greatest(w.from_offset, p.earliest_offset,
+                                                         (SELECT e.end_offset FROM log_epoch_ends e
+                                                           WHERE e.log_id = w.log_id AND e.partition = w.partition
+                                                           ORDER BY e.epoch DESC, e.by_append DESC LIMIT 1))
                            AND n.base_offset < coalesce(CASE WHEN _has_standbys THEN replication_limit(w.log_id, w.partition, true) END,
                                                         9223372036854775807)
                          ORDER BY n.base_offset

@@ -14,7 +14,7 @@
 --   every partition in log_epoch_ends and starts the next epoch. If an SQL client appends before that,
 --   record_epoch_end() stores the end of its partition.
 --
---   A partition's leader epoch is log_epoch() plus partition_states.leader_epoch. epoch_of_offset(), end_of_epoch() and
+--   A partition's leader epoch is log_epoch() plus partition_states.leader_epoch. epochs_between(), end_of_epoch() and
 --   offsets_for_leader_epochs() answer the clients, and log_version() tells a broker whether a standby has the same
 --   history. See docs/operations/high-availability.md#leader-epochs.
 --
@@ -25,6 +25,7 @@
 --     only if a top-level transaction has written it.
 --   * begin_log_epoch() keeps an end that record_epoch_end() has stored, because the later records belong to the new
 --     epoch.
+--   * In a partition, a later epoch never ends at a lower offset, because the log end offset never decreases.
 
 -- check_log_epoch: starts a new log epoch if the current one is over. Every broker connection calls it first, in its
 -- own transaction, so no broker reads or appends in an epoch that is over, or uses a schema of another version.
@@ -200,21 +201,49 @@ BEGIN
 END
 $$;
 
--- epoch_of_offset: the log epoch in which a record was appended.
+-- next_epoch_end: the log epoch in which a record was appended, and where that epoch ended in the partition.
 --
 -- Arguments: _log_id, _partition, _offset.
--- Returns:   the epoch; the current one for an offset at or beyond the end.
+-- Returns:   no row if the record belongs to the current epoch, and for an offset at or beyond the end.
 -- Errors:    none.
--- Tables:    log_epoch_ends, log_epochs (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.epoch_of_offset(_log_id bigint, _partition int, _offset bigint)
-RETURNS int
+-- Tables:    log_epoch_ends (read).
+--
+-- Epochs without a record end at the same offset as the one before them. There is no SET clause, so that it can be inlined.
+CREATE OR REPLACE FUNCTION pgcursus_internal.next_epoch_end(_log_id bigint, _partition int, _offset bigint)
+RETURNS TABLE (epoch int, end_offset bigint)
+LANGUAGE sql STABLE ROWS 1
+AS $$
+  SELECT e.epoch, e.end_offset
+    FROM pgcursus_internal.log_epoch_ends e
+   WHERE e.log_id = _log_id AND e.partition = _partition AND e.end_offset > _offset
+     AND e.end_offset > 0  -- selects log_epoch_ends_by_offset
+   ORDER BY e.end_offset, e.epoch
+   LIMIT 1
+$$;
+
+-- epochs_between: the log epochs in which the records from one offset to another were appended.
+--
+-- Arguments: _log_id, _partition; _first, _last  both are included; _current  the current epoch.
+-- Returns:   epochs, ends  the epoch of an offset in that range is epochs[1 + width_bucket(offset, ends)].
+-- Errors:    none.
+-- Tables:    as next_epoch_end().
+--
+-- A scan of the range would also read the epochs without a record, of which a quiet partition has one for every restart.
+CREATE OR REPLACE FUNCTION pgcursus_internal.epochs_between(
+  _log_id bigint, _partition int, _first bigint, _last bigint, _current int, OUT epochs int[], OUT ends bigint[])
 LANGUAGE plpgsql STABLE
 AS $$
+#print_strict_params off
+DECLARE
+  _epoch int;
 BEGIN
-  RETURN coalesce((SELECT min(e.epoch)
-                     FROM pgcursus_internal.log_epoch_ends e
-                    WHERE e.log_id = _log_id AND e.partition = _partition AND e.end_offset > _offset),
-                  pgcursus_internal.log_epoch());
+  ends := '{}';
+  LOOP
+    SELECT e.epoch, e.end_offset INTO _epoch, _first FROM next_epoch_end(_log_id, _partition, _first) e;
+    epochs := array_append(epochs, coalesce(_epoch, _current));
+    EXIT WHEN NOT FOUND OR _first > _last;
+    ends := array_append(ends, _first);
+  END LOOP;
 END
 $$;
 
