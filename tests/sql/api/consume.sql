@@ -37,7 +37,7 @@ SELECT is(pg_temp.got(_group => 'h'), '0:a 3:d 4:e 6:g 7:h', 'each_group_gets_al
 -- Empty batches, which only record the end offset, do not block consumers.
 UPDATE record_batches SET record_count = 0, payloads = '{}' WHERE log_id = :log AND base_offset = 7;
 SELECT is((pg_temp.got(_group => 'i'), pg_temp.committed('i', 't'))::text, '("0:a 3:d 4:e 6:g",8)', 'an_empty_batch_is_skipped');
-SELECT is_empty($$SELECT * FROM lagging_partitions((SELECT group_id FROM groups WHERE "group" = 'i'), $$ || :log || ', NULL)',
+SELECT is_empty($$SELECT * FROM lagging_partitions((SELECT group_id FROM groups WHERE "group" = 'i'), $$ || :log || ', 1, NULL)',
                 'no_records_remain');
 
 SELECT throws_ok(r.statement, r.state::char(5), NULL, r.name)

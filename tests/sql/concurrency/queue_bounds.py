@@ -171,7 +171,8 @@ def redrives(kind, settings):
     equal(worker.run(start), "0", f"and_unacknowledged_{kind}")
     if kind == "ordered":
         wait = f"""SELECT w.next_at < now() + interval '1 s'
-                     FROM queue_positions q, queue_policy('{queue.name}') p, queue_work(q.group_id, q.log_id, 0, p, now()) w
+                     FROM queue_positions q, queue_policy('{queue.name}') p,
+                          queue_work(q.group_id, ARRAY[q.log_id], '{{0}}', p, now()) w
                     WHERE q.{queue.position}"""
         equal(worker.run(wait), "t", "a_share_consumer_polls_for_a_blocked_redriven_job")
     worker.run(f"SELECT acknowledge('{receipt}')")

@@ -1,4 +1,4 @@
--- partition_bounds() and current_log_ends agree with partition_tail(), wherever a partition's last row is stored.
+-- partition_tails(), partition_bounds() and current_log_ends agree with partition_tail(), wherever a partition's last row is stored.
 BEGIN;
 \ir ../helpers.sql
 \ir ../transaction_helpers.sql
@@ -47,6 +47,14 @@ SELECT set_eq(
     CROSS JOIN partition_tail(s.log_id, s.partition) t
      LEFT JOIN first_unstable_offset(s.log_id, s.partition) u ON true',
   'current_log_ends_agrees_with_partition_tail');
+-- One, a few and many partitions without a row in the newest table are searched in different ways.
+SELECT bag_eq(
+  format('SELECT * FROM topic_tails(%s, %s)', :t, n),
+  format('SELECT %1$s::bigint, p, t.log_start_offset, t.earliest_offset, t.end_offset, t.high_watermark, t.committed_limit
+            FROM generate_series(0, %2$s - 1) p, partition_tail(%1$s, p) t', :t, n),
+  format('partition_tails_agrees_for_%s_partitions', n))
+  FROM unnest('{1,7,13}'::int[]) n;
+SELECT is((SELECT end_offset FROM topic_tails(:t, 12, 3)), 3::bigint, 'and_for_a_given_partition');
 
 CREATE FUNCTION pg_temp.calls(_query text) RETURNS numeric LANGUAGE plpgsql AS $$
 DECLARE

@@ -249,7 +249,7 @@ $$;
 
 -- sink_has_work: tests whether a sink connector has records to deliver, or positions to commit. It writes nothing.
 --
--- Tables:    as sink_positions() and claim_partition().
+-- Tables:    as sink_positions(), partition_tails() and claim_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.sink_has_work(_group text, _topics text[])
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
@@ -257,7 +257,13 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 AS $$
 BEGIN
   RETURN EXISTS (
-    SELECT FROM sink_positions(_group, _topics) p LEFT JOIN LATERAL partition_tail(p.log_id, p.partition) t ON true
+    WITH positions AS MATERIALIZED (
+      SELECT p.* FROM sink_positions(_group, _topics) p
+    ), tails AS MATERIALIZED (
+      SELECT t.log_id, t.partition, t.high_watermark, t.end_offset
+        FROM (SELECT array_agg(p.log_id) AS log_ids, array_agg(p.partition) AS partitions FROM positions p) a,
+             partition_tails(a.log_ids, a.partitions) t)
+    SELECT FROM positions p LEFT JOIN tails t USING (log_id, partition)
      WHERE CASE WHEN p.committed IS NULL OR p.committed < p.earliest THEN true
                 WHEN p.committed >= t.high_watermark THEN p.committed > t.end_offset
                 ELSE (claim_partition(p.group_id, p.log_id, p.partition)).from_offset IS NOT NULL END);

@@ -7,7 +7,11 @@
 -- Design
 --   partition_tail() takes the greater of the last row's end and partition_states.end_offset. It searches the newest
 --   storage table, and calls last_older_batch() only if that table has no row of the partition. partition_end() is the
---   scalar form, and partition_bounds() the form for many partitions.
+--   scalar form.
+--
+--   That search opens all storage tables, which costs four times as much as the rest of a poll of the partition. A query
+--   on many partitions therefore uses partition_tails(), or partition_bounds() if it also needs the last stable offsets.
+--   Both search the older tables once for all partitions (last_stored_offsets()).
 --
 --   A broker's poll reads the ends of partitions and buckets with partition_ends(); see log/unnotified_writes.sql.
 --
@@ -20,10 +24,11 @@
 --     partition_states, as set_log_start() does.
 --   * Only set_log_start() changes the start offsets, and its caller has locked the row in partition_states.
 --   * Records between the two start offsets are in remote storage (the constraint offloaded_records_are_stored).
---   * partition_bounds() and the view current_log_ends repeat the formula of partition_tail(), and must change with it.
+--   * partition_tails(), partition_bounds() and the view current_log_ends repeat the formula of partition_tail(), and must
+--     change with it.
 
 -- partition_tail: the log end offset of a partition, and the values that its next row depends on. partition_end()
--- wraps it for callers that need a scalar. partition_bounds() and current_log_ends repeat it for sets.
+-- wraps it for callers that need a scalar. partition_tails() is the form for many partitions.
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   one row, or none when the partition does not exist:
@@ -95,6 +100,67 @@ BEGIN
   RETURN (SELECT t.end_offset FROM partition_tail(_log_id, _partition) t);
 END
 $$;
+
+-- partition_tails: the offsets of partition_tail() for several partitions.
+--
+-- Arguments: _log_ids, _partitions  the partitions, as parallel arrays. A subquery as an argument prevents inlining.
+-- Returns:   one row per pair, unless the partition does not exist.
+-- Errors:    none.
+-- Tables:    partition_states, newest_batches (read), and as last_older_batch(), last_stored_offsets() and
+--            replication_limit().
+--
+-- The subquery around last_stored_offsets() runs once, and only if a partition has no row in the newest storage table. For a
+-- single partition, last_older_batch() costs a quarter less. There is no SET clause, so that the function can be inlined.
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_tails(_log_ids bigint[], _partitions int[])
+RETURNS TABLE (
+  log_id bigint, partition int, log_start_offset bigint, earliest_offset bigint, end_offset bigint, high_watermark bigint,
+  committed_limit bigint)
+LANGUAGE sql STABLE
+AS $$
+  SELECT w.log_id, w.partition, t.log_start_offset, t.earliest_offset, t.end_offset,
+         greatest(t.earliest_offset,
+                  least(t.end_offset, CASE WHEN s.has_standbys THEN pgcursus_internal.replication_limit(w.log_id, w.partition, false) END)),
+         greatest(t.earliest_offset,
+                  least(t.end_offset, CASE WHEN s.has_standbys THEN pgcursus_internal.replication_limit(w.log_id, w.partition, true) END))
+    FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS w (log_id, partition, ordinal)
+   CROSS JOIN LATERAL (
+         SELECT p.log_start_offset, p.earliest_offset,
+                greatest(p.end_offset, coalesce(
+                  (SELECT b.last_offset + 1 FROM pgcursus_internal.newest_batches b
+                    WHERE b.log_id = w.log_id AND b.partition = w.partition
+                    ORDER BY b.base_offset DESC
+                    LIMIT 1),
+                  (SELECT CASE WHEN cardinality(_partitions) > 1
+                               THEN pgcursus_internal.last_stored_offsets(_log_ids, _partitions) END)[w.ordinal] + 1,
+                  (pgcursus_internal.last_older_batch(w.log_id, w.partition)).end_offset)) AS end_offset
+           FROM pgcursus_internal.partition_states p
+          WHERE p.log_id = w.log_id AND p.partition = w.partition
+         OFFSET 0) t  -- not flattened, so that each partition is an index lookup
+   CROSS JOIN (SELECT current_setting('synchronous_standby_names') <> '' AS has_standbys) s
+  OFFSET 0  -- if the arguments came from a table of the same join, the search would be repeated for each partition
+$$;
+
+-- topic_tails: partition_tails() for one topic.
+--
+-- Arguments: _log_id, _partition_count  as in topic_definitions; _partition  only this one; NULL: all.
+-- Tables:    as partition_tails().
+CREATE OR REPLACE FUNCTION pgcursus_internal.topic_tails(_log_id bigint, _partition_count int, _partition int DEFAULT NULL)
+RETURNS TABLE (
+  log_id bigint, partition int, log_start_offset bigint, earliest_offset bigint, end_offset bigint, high_watermark bigint,
+  committed_limit bigint)
+LANGUAGE sql STABLE
+AS $$
+  SELECT t.*
+    FROM pgcursus_internal.partition_tails(
+           CASE WHEN _partition IS NULL THEN array_fill(_log_id, ARRAY[_partition_count]) ELSE ARRAY[_log_id] END,
+           CASE WHEN _partition IS NULL THEN pgcursus_internal.partition_numbers(_partition_count) ELSE ARRAY[_partition] END) t
+$$;
+
+-- partition_numbers: the numbers from 0 to _count - 1. Unlike ARRAY(SELECT generate_series()), it has no subquery.
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_numbers(_count int)
+RETURNS int[]
+LANGUAGE sql IMMUTABLE
+RETURN array_positions(array_fill(true, ARRAY[_count], '{0}'), true);
 
 -- partition_bounds: the bounds of several partitions, in one snapshot.
 --
@@ -249,8 +315,7 @@ AS $$
   SELECT notify_brokers('control', format('trimmed %s %s %s', _log_id, _partition, _offset))
 $$;
 
--- last_older_batch (private): the last stored row of a partition, searched in every storage table. Only partition_tail() calls
--- it.
+-- last_older_batch (private): the last stored row of a partition, searched in every storage table.
 --
 -- Arguments: _log_id, _partition.
 -- Returns:   end_offset, peak_timestamp, end_position  as partition_tail(); NULL without a row. The row need not be the
@@ -282,32 +347,40 @@ BEGIN
 END
 $$;
 
--- last_stored_offsets (private): the last offset of the last stored row of several partitions. Only partition_bounds() calls it.
+-- last_stored_offsets (private): the last offset of the last stored row of several partitions.
 --
 -- Arguments: _log_ids, _partitions  the partitions, as parallel arrays.
--- Returns:   one element per pair, in order; NULL without a row. See partition_tail() for how it relates to the end.
+-- Returns:   one element per pair, in order; see partition_tail() for how it relates to the end. It is -1 without a row,
+--            because a subscript takes linear time in an array with NULLs.
 -- Errors:    none.
 -- Tables:    newest_batches, record_batches and each storage table (read).
 --
--- The older tables are locked only if a partition has no row in the newest, and a table without a row of these logs is
--- skipped. A query on record_batches would search all nine for each partition. Every search runs backwards, because
--- a log begins with its deleted rows.
+-- The older tables are locked only if a partition has no row in the newest. A query on record_batches searches all nine for
+-- each such partition. If there are many, the tables without a row of these logs are found first, and skipped. Every search
+-- runs backwards, because a log begins with its deleted rows.
 CREATE OR REPLACE FUNCTION pgcursus_internal.last_stored_offsets(_log_ids bigint[], _partitions int[])
 RETURNS bigint[]
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-  _logs    CONSTANT bigint[] := ARRAY(SELECT DISTINCT unnest(_log_ids));
+  _few     CONSTANT int := 8;  -- searching all tables for so many partitions costs as much as finding the tables to skip
   _offsets CONSTANT bigint[] := ARRAY(
-    SELECT CASE WHEN (SELECT true FROM newest_batches b WHERE b.log_id = ANY (_logs)
+    SELECT CASE WHEN (SELECT true FROM newest_batches b WHERE b.log_id = ANY (_log_ids)
                        ORDER BY b.log_id DESC, b.partition DESC, b.base_offset DESC LIMIT 1)
                 THEN (SELECT b.last_offset FROM newest_batches b WHERE b.log_id = w.log_id AND b.partition = w.partition
                        ORDER BY b.base_offset DESC LIMIT 1) END
       FROM unnest(_log_ids, _partitions) WITH ORDINALITY AS w (log_id, partition, ordinal)
      ORDER BY w.ordinal);
+  _missing CONSTANT int := cardinality(array_positions(_offsets, NULL));
 BEGIN
-  IF array_position(_offsets, NULL) IS NULL THEN
+  IF _missing = 0 THEN
     RETURN _offsets;
+  ELSIF _missing <= _few THEN
+    RETURN ARRAY(
+      SELECT coalesce(w.last_offset, (SELECT b.last_offset FROM record_batches b WHERE b.log_id = w.log_id AND b.partition = w.partition
+                                       ORDER BY b.base_offset DESC LIMIT 1), -1)
+        FROM unnest(_log_ids, _partitions, _offsets) WITH ORDINALITY AS w (log_id, partition, last_offset, ordinal)
+       ORDER BY w.ordinal);
   END IF;
   RETURN ARRAY(
     WITH stored AS NOT MATERIALIZED (
@@ -319,13 +392,14 @@ BEGIN
     ), used AS MATERIALIZED (
       SELECT n.table_number
         FROM generate_series(0, 8) AS n (table_number)
-       WHERE (SELECT true FROM stored b WHERE b.table_number = n.table_number AND b.log_id = ANY (_logs)
+       WHERE (SELECT true FROM stored b WHERE b.table_number = n.table_number AND b.log_id = ANY (_log_ids)
                ORDER BY b.log_id DESC, b.partition DESC, b.base_offset DESC LIMIT 1))
-    SELECT CASE WHEN w.last_offset IS NOT NULL OR NOT EXISTS (SELECT FROM used) THEN w.last_offset
-                ELSE (SELECT b.last_offset FROM stored b
-                       WHERE b.table_number = ANY (ARRAY(SELECT u.table_number FROM used u))
-                         AND b.log_id = w.log_id AND b.partition = w.partition
-                       ORDER BY b.base_offset DESC LIMIT 1) END
+    SELECT coalesce(w.last_offset,
+                    CASE WHEN EXISTS (SELECT FROM used)
+                         THEN (SELECT b.last_offset FROM stored b
+                                WHERE b.table_number = ANY (ARRAY(SELECT u.table_number FROM used u))
+                                  AND b.log_id = w.log_id AND b.partition = w.partition
+                                ORDER BY b.base_offset DESC LIMIT 1) END, -1)
       FROM unnest(_log_ids, _partitions, _offsets) WITH ORDINALITY AS w (log_id, partition, last_offset, ordinal)
      ORDER BY w.ordinal);
 END

@@ -145,12 +145,15 @@ BEGIN
       IF _work.reason IS NULL THEN
         _next := least(_next, _work.next_at);
         CONTINUE;
-      ELSIF _visits <= 0 AND _work.reason NOT IN ('start', 'redeliveries')
-            AND NOT EXISTS (SELECT FROM queue_position(_group_id, _work.log_id, _work.partition) q
-                             WHERE q.next_offset < _work.end_offset OR NOT isempty(q.prefetched_offsets)) THEN
-        _next := least(_next, _now + interval '200 ms');  -- its leases may have expired
-        CONTINUE;
-      ELSIF NOT lock_queue_partition(_group_id, _work.log_id, _work.partition, 0, _work.reason = 'start') THEN
+      ELSIF _visits <= 0 AND _work.reason NOT IN ('start', 'redeliveries') THEN
+        -- In the outer condition, the subquery would start an executor for every partition.
+        IF NOT EXISTS (SELECT FROM queue_position(_group_id, _work.log_id, _work.partition) q
+                        WHERE q.next_offset < _work.end_offset OR NOT isempty(q.prefetched_offsets)) THEN
+          _next := least(_next, _now + interval '200 ms');  -- its leases may have expired
+          CONTINUE;
+        END IF;
+      END IF;
+      IF NOT lock_queue_partition(_group_id, _work.log_id, _work.partition, 0, _work.reason = 'start') THEN
         IF _busy.reason IS NULL OR _busy.reason = 'one_job' THEN
           _busy := _work;
         END IF;
@@ -198,32 +201,33 @@ BEGIN
 END
 $$;
 
--- queue_work: tells what a queue may have to do in a partition, without locking it.
+-- queue_work: tells what a queue may have to do in some partitions, without locking them.
 --
--- Arguments: _policy  from queue_policy(). If it is NULL, the function reads it in the few cases in which it matters.
--- Returns:   one row, or none if the partition does not exist. reason is the first of these that applies:
+-- Arguments: _log_ids, _partitions  as in partition_tails();
+--            _policy  from queue_policy(). If it is NULL, the function reads it in the few cases in which it matters.
+-- Returns:   one row for each partition that exists. reason is the first of these that applies:
 --              start         the queue has no position;
 --              redeliveries  a returned job may be available;
 --              expiries      a lease may have expired, or the clock was set back;
 --              changes       there are other rows in queue_changes;
 --              jobs          there are prefetched or new jobs, or the position needs other work;
 --              one_job       there is only one new job.
--- Tables:    as partition_tail() and position_work().
+-- Tables:    as partition_tails() and position_work().
 --
 -- Every poll runs this query, and pays for starting each of its nodes, even one that reads nothing. It therefore leaves the
 -- rare cases to functions. There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_work(
-  _group_id bigint, _log_id bigint, _partition int, _policy pgcursus_internal.queue_settings, _now timestamptz)
+  _group_id bigint, _log_ids bigint[], _partitions int[], _policy pgcursus_internal.queue_settings, _now timestamptz)
 RETURNS SETOF pgcursus_internal.partition_work
-LANGUAGE sql STABLE ROWS 1
+LANGUAGE sql STABLE
 AS $$
-  SELECT _log_id, _partition, CASE WHEN w.has_position THEN w.reason ELSE 'start' END, w.next_at, t.earliest_offset, t.end_offset
-    FROM (SELECT e.earliest_offset,
+  SELECT t.log_id, t.partition, CASE WHEN w.has_position THEN w.reason ELSE 'start' END, w.next_at, t.earliest_offset, t.end_offset
+    FROM (SELECT e.log_id, e.partition, e.earliest_offset,
                  CASE WHEN current_setting('synchronous_standby_names') = '' THEN e.end_offset
-                      ELSE pgcursus_internal.queue_limit(_group_id, _log_id, _partition, _policy) END AS end_offset
-            FROM pgcursus_internal.partition_tail(_log_id, _partition) e
+                      ELSE pgcursus_internal.queue_limit(_group_id, _policy, e.high_watermark, e.committed_limit) END AS end_offset
+            FROM pgcursus_internal.partition_tails(_log_ids, _partitions) e
           OFFSET 0) t
-    LEFT JOIN LATERAL pgcursus_internal.position_work(_group_id, _log_id, _partition, t.end_offset, _policy, _now) w ON true
+    LEFT JOIN LATERAL pgcursus_internal.position_work(_group_id, t.log_id, t.partition, t.end_offset, _policy, _now) w ON true
   OFFSET 0  -- computes each column once
 $$;
 
@@ -288,9 +292,8 @@ DECLARE
   _now CONSTANT timestamptz := clock_timestamp();
 BEGIN
   RETURN ARRAY(SELECT w
-                 FROM unnest(_log_ids, _partitions) AS p (log_id, partition)
-                 JOIN topic_definitions t ON t.log_id = p.log_id AND p.partition BETWEEN 0 AND t.partition_count - 1
-                CROSS JOIN LATERAL queue_work(_group_id, p.log_id, p.partition, _policy, _now) w);
+                 FROM queue_work(_group_id, _log_ids, _partitions, _policy, _now) w
+                WHERE w.partition < (SELECT t.partition_count FROM topic_definitions t WHERE t.log_id = w.log_id));
 END
 $$;
 
@@ -769,23 +772,23 @@ DECLARE
   _now CONSTANT timestamptz := clock_timestamp();
 BEGIN
   RETURN (SELECT CASE WHEN w.reason IS NULL THEN w.next_at ELSE _now + interval '100 ms' END
-            FROM queue_work(_group_id, _work.log_id, _work.partition, _policy, _now) w);
+            FROM queue_work(_group_id, ARRAY[_work.log_id], ARRAY[_work.partition], _policy, _now) w);
 END
 $$;
 
--- queue_limit (private): the offset at which a queue stops while there are synchronous standbys. The arguments are those of queue_work().
+-- queue_limit (private): the offset at which a queue stops while there are synchronous standbys.
 --
--- Tables:    as partition_tail() and policy_of_queue().
+-- Arguments: _group_id, _policy  as in queue_work(); _high_watermark, _committed_limit  from partition_tails().
+-- Tables:    as policy_of_queue().
 CREATE OR REPLACE FUNCTION pgcursus_internal.queue_limit(
-  _group_id bigint, _log_id bigint, _partition int, _policy pgcursus_internal.queue_settings)
+  _group_id bigint, _policy pgcursus_internal.queue_settings, _high_watermark bigint, _committed_limit bigint)
 RETURNS bigint
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  RETURN (SELECT CASE WHEN t.high_watermark = t.committed_limit THEN t.high_watermark
-                      WHEN (coalesce(_policy, policy_of_queue(_group_id))).reads_uncommitted THEN t.high_watermark
-                      ELSE t.committed_limit END
-            FROM partition_tail(_log_id, _partition) t);
+  RETURN CASE WHEN _high_watermark = _committed_limit THEN _high_watermark
+              WHEN (coalesce(_policy, policy_of_queue(_group_id))).reads_uncommitted THEN _high_watermark
+              ELSE _committed_limit END;
 END
 $$;
 
@@ -794,6 +797,8 @@ $$;
 -- Arguments: _end_offset  where the queue stops reading; the others as queue_work().
 -- Returns:   no row without a position.
 -- Tables:    queue_positions, queue_changes (read).
+--
+-- Selecting from queue_position() would add two nodes with all columns of the table, which is a tenth of the poll's query.
 CREATE OR REPLACE FUNCTION pgcursus_internal.position_work(
   _group_id bigint, _log_id bigint, _partition int, _end_offset bigint, _policy pgcursus_internal.queue_settings, _now timestamptz)
 RETURNS TABLE (has_position boolean, reason pgcursus_internal.work_reason, next_at timestamptz)
@@ -817,6 +822,8 @@ AS $$
          least(q.next_expiry, lower(q.backoff_ends),
                -- A job is unblocked without a notification.
                CASE WHEN q.prefetched_count > 0 OR (q.is_keyed AND NOT isempty(q.leased_offsets)) THEN _now + interval '100 ms' END)
-    FROM pgcursus_internal.queue_position(_group_id, _log_id, _partition) q
-  OFFSET 0  -- computes each column once
+    FROM pgcursus_internal.queue_positions q
+   WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id
+   ORDER BY q.version DESC
+   LIMIT 1
 $$;

@@ -90,7 +90,7 @@ BEGIN
     PERFORM
        FROM queue_policy(configure_queue_as."group") p,
             work_in_partitions(_group_id, array_fill(_topic.log_id, ARRAY[_topic.partition_count]),
-                               ARRAY(SELECT generate_series(0, _topic.partition_count - 1)), p) AS w (partitions),
+                               partition_numbers(_topic.partition_count), p) AS w (partitions),
             acquire_across_partitions(_group_id, w.partitions, '', 0, 0, p.lease_ms, false, 0, p);
     DELETE FROM lost_offsets l WHERE l.group_name = configure_queue_as."group" AND l.log_id = _topic.log_id;
   END IF;
@@ -118,10 +118,11 @@ BEGIN
     PERFORM raise_error('group_not_found', jsonb_build_object('group', _group));
   END IF;
   RETURN QUERY
-  SELECT t.name, p.partition, coalesce(d.first_offset, q.next_offset), log_epoch() + p.leader_epoch, t.log_id,
-         partition_end(t.log_id, p.partition) - q.next_offset + d.unsettled
+  SELECT t.name, p.partition, coalesce(d.first_offset, q.next_offset),
+         log_epoch() + (SELECT s.leader_epoch FROM partition_states s WHERE s.log_id = t.log_id AND s.partition = p.partition),
+         t.log_id, p.end_offset - q.next_offset + d.unsettled
     FROM topic_definitions t
-    JOIN partition_states p ON p.log_id = t.log_id
+   CROSS JOIN LATERAL topic_tails(t.log_id, t.partition_count) p
     LEFT JOIN LATERAL queue_position(_g.group_id, t.log_id, p.partition) q ON true
    CROSS JOIN LATERAL count_deliveries(_g.group_id, t.log_id, p.partition, p.earliest_offset) d
    WHERE t.name = ANY (_g.topics)

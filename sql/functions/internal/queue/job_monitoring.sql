@@ -96,8 +96,8 @@ $$;
 -- Returns:   no rows unless the group is a queue of the topic. Otherwise a row for each partition:
 --            waiting, taken, next_lease_expiry, delayed, oldest_waiting_at  as in the view queues;
 --            first_offset, retrying, postponed  as in count_deliveries(); due  as in count_unappended_jobs().
--- Tables:    group_definitions, topic_definitions, partition_states, queue_positions, job_outcomes, job_copies (read),
---            and as count_deliveries(), count_unappended_jobs(), next_jobs() and append_time_at().
+-- Tables:    group_definitions, topic_definitions, queue_positions, job_outcomes, job_copies (read), and as
+--            partition_tails(), count_deliveries(), count_unappended_jobs(), next_jobs() and append_time_at().
 --
 -- SECURITY DEFINER and granted to readers because the public views call it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.count_jobs(_group_id bigint, _log_id bigint)
@@ -109,9 +109,13 @@ SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
 SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
 AS $$
+#print_strict_params off
+DECLARE
+  _partition_count int;
 BEGIN
-  PERFORM FROM group_definitions g, topic_definitions t
-    WHERE g.group_id = _group_id AND g.selector = 'queue' AND t.log_id = _log_id AND t.name = ANY (g.topics);
+  SELECT t.partition_count INTO _partition_count
+    FROM group_definitions g, topic_definitions t
+   WHERE g.group_id = _group_id AND g.selector = 'queue' AND t.log_id = _log_id AND t.name = ANY (g.topics);
   IF NOT FOUND THEN
     RETURN;
   END IF;
@@ -125,10 +129,9 @@ BEGIN
                            WHERE r.log_id = _log_id AND r.partition = p.partition AND r.group_id = _group_id
                              AND r.record_offset = f.first_waiting AND f.first_waiting IS NOT NULL) END),
          d.first_offset, d.retrying, d.postponed, coalesce(u.due, 0)
-    FROM (SELECT s.partition, s.earliest_offset, partition_end(_log_id, s.partition) AS end_offset,
+    FROM (SELECT s.partition, s.earliest_offset, s.end_offset,
                  greatest((SELECT q.next_offset FROM queue_position(_group_id, _log_id, s.partition) q), s.earliest_offset) AS next_offset
-            FROM partition_states s
-           WHERE s.log_id = _log_id
+            FROM topic_tails(_log_id, _partition_count) s
           OFFSET 0) p
     LEFT JOIN count_unappended_jobs(_group_id, _log_id) u ON u.partition = p.partition
    CROSS JOIN LATERAL count_deliveries(_group_id, _log_id, p.partition, p.earliest_offset) d

@@ -100,16 +100,21 @@ BEGIN
   done := 0::bigint;
   more := false;
   FOR _queue IN
-    SELECT g.name, g.group_id, p.max_running, w.topics, w.versions
+    SELECT g.name, g.group_id, p.max_running, w.topics, a.versions
       FROM (SELECT l.name FROM limited_queues() l UNION SELECT jsonb_object_keys(_before)) n (name)
      CROSS JOIN LATERAL (SELECT d.name, d.group_id FROM group_definitions d
                           WHERE d.name = n.name AND d.registered AND d.selector = 'queue'
                          OFFSET 0) g
      CROSS JOIN LATERAL queue_policy(g.name) p
      CROSS JOIN LATERAL (
-           SELECT array_agg(DISTINCT s.topic) FILTER (WHERE k.reason IS NOT NULL) AS topics, sum((s.position).version) AS versions
-             FROM all_queue_positions(g.group_id) s,
-                  queue_work(g.group_id, (s.position).log_id, (s.position).partition, p, _now) k) w
+           SELECT array_agg((s.position).log_id) AS log_ids, array_agg((s.position).partition) AS partitions,
+                  sum((s.position).version) AS versions
+             FROM all_queue_positions(g.group_id) s) a
+     CROSS JOIN LATERAL (
+           SELECT array_agg(t.name ORDER BY t.name) AS topics
+             FROM topic_definitions t
+            WHERE t.log_id = ANY (ARRAY(SELECT k.log_id FROM queue_work(g.group_id, a.log_ids, a.partitions, p, _now) k
+                                         WHERE k.reason IS NOT NULL))) w
      WHERE w.topics IS NOT NULL AND NOT p.is_paused
   LOOP
     _state := NULL;

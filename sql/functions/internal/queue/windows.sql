@@ -138,22 +138,24 @@ BEGIN
     _has_waited := true;
   END LOOP;
 
+  WITH guard AS (SELECT FROM batch_storage_guard)  -- only locks it; its check is for other isolation levels
   SELECT ARRAY(SELECT w
-                 FROM generate_series(0, _queue.partition_count - 1) AS p (n),
-                      queue_work(_queue.group_id, _queue.log_id, p.n, _policy, _now) w
+                 FROM queue_work(_queue.group_id, array_fill(_queue.log_id, ARRAY[_queue.partition_count]),
+                                 partition_numbers(_queue.partition_count), _policy, _now) w
                 WHERE w.reason IS NOT NULL),
          (SELECT lost_queue_position(l.group_name, ARRAY[l.log_id])
             FROM lost_offsets l
            WHERE l.group_name = take_as."group" AND l.log_id = _queue.log_id
            LIMIT 1)
-    INTO _partitions, _loss
-    FROM batch_storage_guard;
+    INTO _partitions, _loss;
   IF _loss IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _loss,
       HINT = 'To run the jobs published since then, call configure_queue() with the topic, or run setup for a Python queue. '
              'To run earlier jobs too, including completed ones, call reset_offset().';
   ELSIF cardinality(_partitions) > 0 THEN
-    _policy := coalesce(_policy, policy_of_queue(_queue.group_id));
+    IF _policy.max_attempts IS NULL THEN
+      SELECT p.* INTO _policy FROM queue_policy(take_as."group") p;
+    END IF;
     RETURN QUERY SELECT * FROM take_without_window(
       _queue.group_id, take_as.topic, _partitions, coalesce(_holder, new_holder()), take_as.max_records, take_as.max_bytes,
       coalesce(_lease_ms, _policy.lease_ms), _policy, take_as.concurrent IS TRUE, _count);

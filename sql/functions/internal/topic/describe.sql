@@ -65,10 +65,8 @@ AS $$
   SELECT t.*, p.partition, (SELECT log_epoch()) + p.leader_epoch, p.log_start_offset, e.end_offset, p.preferred_broker,
          e.high_watermark
     FROM topic_definition(describe_topic._topic) t
-    LEFT JOIN partition_states p
-      ON p.log_id = t.log_id
-     AND (describe_topic._partition IS NULL OR p.partition = describe_topic._partition)
-    LEFT JOIN LATERAL partition_tail(p.log_id, p.partition) e ON true
+    LEFT JOIN LATERAL topic_tails(t.log_id, t.partition_count, describe_topic._partition) e ON true
+    LEFT JOIN LATERAL (SELECT s.* FROM partition_states s WHERE s.log_id = e.log_id AND s.partition = e.partition OFFSET 0) p ON true
    ORDER BY p.partition
 $$;
 
