@@ -349,7 +349,7 @@ WITH administrative (names) AS (VALUES ('
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.registered_brokers, pgcursus_internal.other_headers, pgcursus_internal.is_authorized,
-  pgcursus_internal.unpack_records, pgcursus_internal.fail_unsupported_codec, pgcursus_internal.earliest_due_time,
+  pgcursus_internal.unpack_arrays, pgcursus_internal.fail_unsupported_codec, pgcursus_internal.earliest_due_time,
   pgcursus_internal.fail_offloaded_record
 '),
 -- The view's rule rejects an INSERT with the advice to call publish(). Without these, the error would be "permission denied".

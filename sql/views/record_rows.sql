@@ -89,15 +89,18 @@ SELECT b.log_id,
            CASE WHEN b.record_count > 2
                 THEN (SELECT pgcursus.text_of(string_agg(u.payload, ' ')) IS NOT NULL FROM (SELECT unnest(s.payloads) AS payload) u)
            END AS are_payloads_text
-      FROM (SELECT b.payloads, b.keys, b.timestamps, b.event_types, b.schema_versions, b.aggregate_versions, b.metadata, b.headers,
-                   NULL::smallint AS unsupported_codec
-             WHERE b.packed IS NULL
-             UNION ALL
-            SELECT array_agg(u.payload), array_agg(u.key), array_agg(u.unix_ms), array_agg(u.event_type), array_agg(u.schema_version),
-                   array_agg(u.aggregate_version), array_agg(u.metadata), array_agg(u.headers), min(u.unsupported_codec)
-              FROM pgcursus_internal.unpack_records(b.packed, b.compression, b.packed_skip, b.record_count, b.timestamps,
-                                                    b.timestamp_starts) u
-            HAVING b.packed IS NOT NULL) s
+      FROM (SELECT coalesce((p.unpacked).payloads, b.payloads) AS payloads,
+                   coalesce((p.unpacked).keys, b.keys) AS keys,
+                   coalesce((p.unpacked).timestamps, b.timestamps) AS timestamps,
+                   coalesce((p.unpacked).event_types, b.event_types) AS event_types,
+                   coalesce((p.unpacked).schema_versions, b.schema_versions) AS schema_versions,
+                   coalesce((p.unpacked).aggregate_versions, b.aggregate_versions) AS aggregate_versions,
+                   coalesce((p.unpacked).metadata, b.metadata) AS metadata,
+                   coalesce((p.unpacked).headers, b.headers) AS headers,
+                   (p.unpacked).unsupported_codec
+              FROM (SELECT CASE WHEN b.packed IS NOT NULL THEN pgcursus_internal.unpack_arrays(
+                             b.packed, b.compression, b.packed_skip, b.record_count, b.timestamps, b.timestamp_starts) END AS unpacked
+                    OFFSET 0) p) s  -- OFFSET 0 unpacks once for all columns
     OFFSET 0) a
  -- generate_series() takes half as long in a select list as in FROM. LIMIT lowers the planner's default estimate of 1,000
  -- records per batch.

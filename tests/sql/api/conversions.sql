@@ -31,7 +31,7 @@ SELECT is_empty($$
     FROM pg_proc caller
     JOIN pg_proc called ON caller.prosrc ~ ('\m' || called.proname || '\(') AND called.proparallel = 'u'
    WHERE caller.proparallel = 's' AND caller.pronamespace::regnamespace::text LIKE 'pgcursus%'
-     AND called.proname IN ('text_of', 'json_of', 'headers_of', 'other_headers', 'unpack_headers', 'unpack_records')$$,
+     AND called.proname IN ('text_of', 'json_of', 'headers_of', 'other_headers', 'unpack_headers', 'unpack_records', 'unpack_arrays')$$,
   'their_callers_are_not_parallel_safe');
 SELECT * FROM finish();
 ROLLBACK;

@@ -82,7 +82,7 @@ SELECT p.*
    AND has_function_privilege('test_app', p.oid, 'EXECUTE');
 SELECT set_eq($$SELECT proname::text FROM entry_points WHERE proargnames[1] IS DISTINCT FROM '_ticket'$$, ARRAY[
   -- These use no topic's data.
-  'other_headers', 'unpack_records', 'fail_unsupported_codec', 'fail_offloaded_record', 'reject_record_change',
+  'other_headers', 'unpack_arrays', 'fail_unsupported_codec', 'fail_offloaded_record', 'reject_record_change',
   'check_storage_snapshot', 'registered_brokers', 'relay_outbox', 'relay_status', 'dead_letter_id', 'is_dead_letter',
   -- These serve the views.
   'is_authorized', 'partition_end', 'group_state', 'count_live_members', 'count_jobs', 'earliest_due_time', 'outbox_states',

@@ -74,28 +74,21 @@ BEGIN
   ELSIF _from < _earliest THEN
     PERFORM fail_offloaded(_log_id, read_as.partition, _from, 'Start at the local start offset.');
   END IF;
-  -- The batch that contains the first offset starts at or before it.
-  SELECT b.base_offset INTO _first_base
-    FROM record_batches b
-   WHERE b.log_id = _log_id AND b.partition = read_as.partition
-     AND b.base_offset BETWEEN _earliest AND _from
-   ORDER BY b.base_offset DESC
-   LIMIT 1;
+  -- The batch that contains the first offset starts at or before it. Rows below the local start offset have expired.
+  _first_base := CASE WHEN _from = _earliest THEN _from ELSE greatest(batch_start(_log_id, read_as.partition, _from), _earliest) END;
 
   RETURN QUERY
-  SELECT read_as.topic, r.partition, r."offset", r.key, r.payload, r."timestamp", r.appended_at,
-         r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
+  SELECT read_as.topic, read_as.partition, r."offset", r.key,
+         CASE WHEN r.unsupported_codec IS NULL THEN r.payload
+              WHEN fail_unsupported_codec(read_as.topic, read_as.partition, r."offset", r.unsupported_codec) THEN NULL END,
+         r."timestamp", r.appended_at, r.producer_id, r.producer_epoch, r.sequence, r.transaction_state, r.is_control,
          r.event_type, r.schema_version, r.aggregate_version, r.metadata, r.headers
-    FROM (SELECT x.*
-            FROM record_rows x
-           WHERE x.log_id = _log_id AND x.partition = read_as.partition
-             AND x.base_offset >= coalesce(_first_base, _from) AND x.base_offset < _stable
-             AND x."offset" >= _from AND x."offset" < _stable
-             AND (NOT _committed OR x.is_committed)
-           ORDER BY x.base_offset  -- by index, so the records of a batch stay in order
-           LIMIT read_as.max_records) r
-   WHERE CASE WHEN r.unsupported_codec IS NULL THEN true
-              ELSE fail_unsupported_codec(read_as.topic, r.partition, r."offset", r.unsupported_codec) END;
+    FROM record_rows r
+   WHERE r.log_id = _log_id AND r.partition = read_as.partition AND r.base_offset >= _first_base AND r.base_offset < _stable
+     AND r."offset" >= _from AND r."offset" < _stable
+     AND (NOT _committed OR r.is_committed)
+   ORDER BY r.base_offset  -- by index, so the records of a batch stay in order, and none beyond the limit is evaluated
+   LIMIT read_as.max_records;
 END
 $$;
 
@@ -105,7 +98,7 @@ $$;
 -- Returns:   the ranges that are not empty, in order of partition. end_offset is excluded. Each has the
 --            patterns for _contains, so that they are computed once.
 -- Errors:    as records().
--- Tables:    as partition_tail(), offset_appended_at() and batch_records_as().
+-- Tables:    as partition_tails(), offset_appended_at() and batch_records_as().
 CREATE OR REPLACE FUNCTION pgcursus_internal.record_ranges_as(
   _ticket text, _topic text, _partition int, _from_offset bigint, _since timestamptz, _until timestamptz, _key bytea,
   _timestamp_since timestamptz, _timestamp_until timestamptz, _last int, _max_records int, _raw boolean, _contains jsonb)
@@ -118,6 +111,7 @@ AS $$
 #print_strict_params off
 DECLARE
   _found   CONSTANT pgcursus_internal.topic_definitions := readable_topic(verified_caller(_ticket), 'fetch', _topic, _partition);
+  _n       int;
   _missing int;     -- of the last records
   _first   bigint;  -- the first of those that have been found
   _batches bigint[];
@@ -128,10 +122,12 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = 'max_records and last must not be negative';
   END IF;
   patterns := json_patterns_of(_contains);
-  FOR _n IN coalesce(_partition, 0) .. coalesce(_partition, _found.partition_count - 1) LOOP
-    SELECT _n, greatest(_from_offset, p.log_start_offset), p.earliest_offset, p.high_watermark
-      INTO partition, start_offset, _local, end_offset
-      FROM partition_tail(_found.log_id, _n) p;
+  FOR _n, start_offset, _local, end_offset IN
+    SELECT p.partition, greatest(_from_offset, p.log_start_offset), p.earliest_offset, p.high_watermark
+      FROM topic_tails(_found.log_id, _found.partition_count, _partition) p
+     ORDER BY p.partition
+  LOOP
+    partition := _n;
     IF _since IS NOT NULL THEN
       start_offset := offset_appended_at(_found.log_id, _n, start_offset, end_offset, _since);
     END IF;

@@ -5,9 +5,9 @@
 --   read those records, and PostgreSQL has no SQL function that decompresses them.
 --
 -- Design
---   The view record_rows calls unpack_records(), which returns the values that a row of arrays would have. It uses
---   decompress_lz4(), an lz4 decoder in PL/pgSQL, and unpack_headers(). For gzip, snappy and zstd it returns records
---   without content, and a reader that would return one calls fail_unsupported_codec().
+--   The view record_rows calls unpack_arrays(), which returns the values that a row of arrays would have. They come from
+--   unpack_records(), which uses decompress_lz4(), an lz4 decoder in PL/pgSQL, and unpack_headers(). For gzip, snappy and
+--   zstd it returns records without content, and a reader that would return one calls fail_unsupported_codec().
 --
 --   SQL never rewrites packed bytes. It removes leading records by raising packed_skip, and skip_timestamps() adjusts
 --   the timestamps. See docs/internals/architecture.md#packed-topics.
@@ -18,6 +18,24 @@
 --   * Timestamps come from the columns timestamps and timestamp_starts, never from the packed bytes.
 --   * unpack_headers() derives the same fields from cursus-* headers as record_header_to_field() in the broker.
 
+-- unpack_arrays: returns the records of unpack_records() as the arrays of one row.
+--
+-- SECURITY DEFINER and granted to readers because the public views call it. With the aggregates in the view, every read
+-- would pay for starting them, even without a packed row.
+CREATE OR REPLACE FUNCTION pgcursus_internal.unpack_arrays(
+  _packed bytea, _compression smallint, _packed_skip int, _record_count int, _timestamps bigint[], _timestamp_starts int[])
+RETURNS pgcursus_internal.unpacked_arrays
+LANGUAGE plpgsql IMMUTABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+AS $$
+BEGIN
+  RETURN (SELECT ROW(array_agg(u.payload), array_agg(u.key), array_agg(u.unix_ms), array_agg(u.event_type), array_agg(u.schema_version),
+                     array_agg(u.aggregate_version), array_agg(u.metadata), array_agg(u.headers), min(u.unsupported_codec))::unpacked_arrays
+            FROM unpack_records(_packed, _compression, _packed_skip, _record_count, _timestamps, _timestamp_starts) u);
+END
+$$;
+
 -- unpack_records: decodes a packed row of record_batches (Kafka documentation, "Message Format", "Record").
 --
 -- Arguments: the columns with the same names.
@@ -25,16 +43,12 @@
 --            If the codec is neither none nor lz4, a record has only n, unix_ms and unsupported_codec.
 -- Errors:    data_corrupted or 2202E if the data is malformed.
 -- Tables:    none.
---
--- SECURITY DEFINER and granted to readers because the public views call it.
 CREATE OR REPLACE FUNCTION pgcursus_internal.unpack_records(
   _packed bytea, _compression smallint, _packed_skip int, _record_count int, _timestamps bigint[], _timestamp_starts int[])
 RETURNS TABLE (
   n int, payload bytea, key bytea, unix_ms bigint, event_type text, schema_version bigint, aggregate_version bigint,
   metadata text, headers bytea, unsupported_codec smallint)
-LANGUAGE plpgsql IMMUTABLE SECURITY DEFINER ROWS 10
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET client_min_messages = warning SET debug_print_plan = off
+LANGUAGE plpgsql IMMUTABLE ROWS 10
 AS $$
 DECLARE
   _data   pg_catalog.bytea;
