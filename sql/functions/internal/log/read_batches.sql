@@ -84,8 +84,11 @@ DECLARE
   _bytes      bigint := 0::bigint;
   _overhead   bigint := 0::bigint;  -- even empty records take memory in a broker
   _limit      bigint;
-  _batch      pg_catalog.record;
   _batches    pg_catalog.refcursor;
+  _base       bigint;  -- the cursor's row. Variables cost less than the fields of a record
+  _last       bigint;
+  _count      bigint;
+  _size       bigint;
   _is_newest  boolean;
   _first_epoch int;
   _last_offset bigint;  -- of the last batch
@@ -139,16 +142,16 @@ BEGIN
   IF _is_newest IS NOT NULL AND _last_base IS NULL THEN
     IF _is_newest THEN
       OPEN _batches FOR
-      SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count
+      SELECT b.base_offset, b.last_offset, b.record_count::bigint, b.byte_count::bigint
         FROM newest_batches b
        WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset >= _first_base
-         AND b.base_offset < _limit
+         AND b.base_offset < _limit AND b.last_offset >= _from_offset
        ORDER BY b.base_offset;
     ELSE
       OPEN _batches FOR
-      SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count
+      SELECT b.base_offset, b.last_offset, b.record_count::bigint, b.byte_count::bigint
         FROM record_batches b
-       WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _limit
+       WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _limit AND b.last_offset >= _from_offset
          AND b.base_offset >= coalesce((SELECT f.base_offset
                                           FROM record_batches f
                                          WHERE f.log_id = _log_id AND f.partition = _partition
@@ -158,20 +161,20 @@ BEGIN
        ORDER BY b.base_offset;
     END IF;
     LOOP
-      FETCH _batches INTO _batch;
+      FETCH _batches INTO _base, _last, _count, _size;
       EXIT WHEN NOT FOUND;
-      CONTINUE WHEN _batch.last_offset < _from_offset;
-      _bytes := _bytes + _batch.byte_count;
-      _overhead := _overhead + 256 + 8 * _batch.record_count;
-      EXIT WHEN _last_base IS NOT NULL AND (_bytes > _max_bytes OR _overhead > greatest(_max_bytes, 1048576));
+      _bytes := _bytes + _size;
+      _overhead := _overhead + 256 + 8 * _count;
       IF _last_base IS NULL THEN
-        _first_base := _batch.base_offset;
+        _first_base := _base;
         -- Records before _from_offset do not count towards the limit.
-        _records := least(0, _batch.base_offset - _from_offset);
+        _records := least(0, _base - _from_offset);
+      ELSIF _bytes > _max_bytes OR _overhead > greatest(_max_bytes, 1048576) THEN
+        EXIT;
       END IF;
-      _last_base := _batch.base_offset;
-      _last_offset := _batch.last_offset;
-      _records := _records + _batch.record_count;
+      _last_base := _base;
+      _last_offset := _last;
+      _records := _records + _count;
       EXIT WHEN _records >= _max_records;
     END LOOP;
     CLOSE _batches;
@@ -293,18 +296,22 @@ $$;
 -- batches_between: returns the stored rows of a partition that may have offsets in [_from, _end), in order.
 --
 -- Arguments: _max_rows  NULL: no limit.
--- Returns:   the first row may end before _from.
+-- Returns:   the columns that queues read. The first row may end before _from.
 -- Tables:    newest_batches, record_batches (read).
 --
 -- A query on record_batches opens every storage table, so the newest one is tried first. If it has a row that starts at or
 -- before _from, it has all later ones too.
 CREATE OR REPLACE FUNCTION pgcursus_internal.batches_between(_log_id bigint, _partition int, _from bigint, _end bigint, _max_rows bigint)
-RETURNS SETOF pgcursus_internal.record_batches
+RETURNS TABLE (
+  base_offset bigint, last_offset bigint, record_count int, byte_count int, kind smallint, transaction_id bigint,
+  appended_at timestamptz, offset_deltas int[], keys bytea[], payloads bytea[], timestamps bigint[], event_types text[],
+  schema_versions bigint[], aggregate_versions bigint[], metadata text[], headers bytea[], append_delays bigint[])
 LANGUAGE plpgsql STABLE ROWS 10
 AS $$
 BEGIN
   RETURN QUERY
-  SELECT b.*
+  SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count, b.kind, b.transaction_id, b.appended_at, b.offset_deltas,
+         b.keys, b.payloads, b.timestamps, b.event_types, b.schema_versions, b.aggregate_versions, b.metadata, b.headers, b.append_delays
     FROM newest_batches b
    WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _end
      AND b.base_offset >= (SELECT f.base_offset
@@ -316,7 +323,8 @@ BEGIN
    LIMIT _max_rows;
   IF NOT FOUND THEN
     RETURN QUERY
-    SELECT b.*
+    SELECT b.base_offset, b.last_offset, b.record_count, b.byte_count, b.kind, b.transaction_id, b.appended_at, b.offset_deltas,
+           b.keys, b.payloads, b.timestamps, b.event_types, b.schema_versions, b.aggregate_versions, b.metadata, b.headers, b.append_delays
       FROM record_batches b
      WHERE b.log_id = _log_id AND b.partition = _partition AND b.base_offset < _end
        AND b.base_offset >= (SELECT coalesce(batch_start(_log_id, _partition, _from), _from))

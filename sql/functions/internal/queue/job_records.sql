@@ -266,7 +266,9 @@ AS $$
                  unnest(s.aggregate_versions[s.low:s.high]) AS aggregate_version,
                  unnest(s.metadata[s.low:s.high]) AS metadata, unnest(s.headers[s.low:s.high]) AS headers,
                  unnest(s.append_delays[s.low:s.high]) AS delay
-            FROM (SELECT b.*,  -- width_bucket() counts the deltas that are not greater than its first argument
+            FROM (SELECT b.base_offset, b.appended_at, b.offset_deltas, b.keys, b.payloads, b.timestamps, b.event_types,
+                         b.schema_versions, b.aggregate_versions, b.metadata, b.headers, b.append_delays,
+                         -- width_bucket() counts the deltas that are not greater than its first argument.
                          1 + coalesce(width_bucket(lower(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
                                       least(greatest(lower(_offsets) - b.base_offset, 0), b.record_count))::int AS low,
                          coalesce(width_bucket(upper(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
