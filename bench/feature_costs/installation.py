@@ -74,6 +74,12 @@ class Installation(rig.Rig):
         self.clients = self.enter_context(Senders(self.broker))
         self.http = Api(self.broker)
 
+    def start_row_broker(self) -> harness.Broker:
+        """A further broker, which stops with the current row."""
+        broker: harness.Broker = self.start_broker(broker_id=unique_name())
+        self.row_cleanup.callback(broker.stop)
+        return broker
+
     # Meters
 
     def application_cpu(self) -> dict[int, float]:
@@ -84,7 +90,8 @@ class Installation(rig.Rig):
         return {pid: used for pid, used in self.backend_cpu().items() if pid != self.session.info.backend_pid}
 
     def total_cpu(self) -> dict[int, float]:
-        threads = map(int, os.listdir(f"/proc/{self.broker.pid}/task"))
+        running = [broker for broker in self.brokers if broker.process.poll() is None]
+        threads = [int(thread) for broker in running for thread in os.listdir(f"/proc/{broker.pid}/task")]
         return self.database_cpu() | {thread: rig.cpu_of(thread) for thread in threads}
 
     # Work

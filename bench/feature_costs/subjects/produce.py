@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from crs2client import encode_request
+from harness import Broker
 from kafka_requests import produce_request
 from record_senders import Record, kafka_batch
 
@@ -58,6 +59,31 @@ def publish_batch_now(site: Installation, size: int) -> Pair:
     return append(site, records, site.create_topic()), insert(site, records)
 
 
+def one_record_each(site: Installation, producers: int, brokers: list[Broker]) -> Pair:
+    """With 12 producers and up to three brokers, each broker writes to all four partitions."""
+    topic, records = site.create_topic(4), orders(producers)
+    clients = [
+        site.row_cleanup.enter_context(brokers[index * len(brokers) // producers].client())
+        for index in range(producers)
+    ]
+
+    def encode(n: int, index: int) -> bytes:
+        producer = dict(producerId=f"{topic}-{index}", isIdempotent="true", acks="all", seqNum=n + 1)
+        record = dict(topic=topic, partition=index % 4, key=records[index].key, message=records[index].value)
+        return bytes(encode_request(producer | record))
+
+    def send(n: int) -> None:
+        """The broker merges requests that arrive together, so all are encoded before the first is sent."""
+        for client, request in zip(clients, [encode(n, index) for index in range(producers)]):
+            client.send_payload("PUBLISH", request)
+        for client in clients:
+            client.response()
+
+    table = site.create_table(LOG_COLUMNS)
+    inserts = in_sequence(*(insert(site, [record], table) for record in records), name="an INSERT and a commit each")
+    return site.through_broker(send, outcome=site.topic_contents(topic)), inserts
+
+
 @row(
     "one record from each idempotent producer",
     "CRS2",
@@ -67,21 +93,9 @@ def publish_batch_now(site: Installation, size: int) -> Pair:
     calls_per_round=100,
 )
 def idempotent_producers(site: Installation, size: int) -> Pair:
-    topic, records = site.create_topic(4), orders(size)
-    clients = [site.row_cleanup.enter_context(site.broker.client()) for _ in records]
+    return one_record_each(site, size, [site.broker])
 
-    def encode(n: int, index: int) -> bytes:
-        producer = dict(producerId=f"{topic}-{index}", isIdempotent="true", acks="all", seqNum=n + 1)
-        record = dict(topic=topic, partition=index % 4, key=records[index].key, message=records[index].value)
-        return bytes(encode_request(producer | record))
 
-    def send(n: int) -> None:
-        """The broker merges requests that arrive together, so all are encoded before the first is sent."""
-        for client, request in zip(clients, [encode(n, index) for index in range(size)]):
-            client.send_payload("PUBLISH", request)
-        for client in clients:
-            client.response()
-
-    table = site.create_table(LOG_COLUMNS)
-    inserts = in_sequence(*(insert(site, [record], table) for record in records), name="an INSERT and a commit each")
-    return site.through_broker(send, outcome=site.topic_contents(topic)), inserts
+@row("12 idempotent producers on the same partitions", "CRS2", sizes=(2, 3), unit="brokers", calls_per_round=100)
+def producers_through_brokers(site: Installation, size: int) -> Pair:
+    return one_record_each(site, 12, [site.broker, *(site.start_row_broker() for _ in range(size - 1))])
