@@ -28,8 +28,9 @@
 #define SHARED_ITEMS 16u
 #define QUICK_TRANSACTION_US 4000
 /* Requests up to this size do not wait for larger ones of other partitions (see
- * divert_small_queues()). */
-#define SMALL_REQUEST_BYTES (8u << 10)
+ * divert_small_queues()), and share transactions. Storing this much costs about as much as a
+ * commit. */
+#define SMALL_REQUEST_BYTES (32u << 10)
 
 /* ------------------------------------------------------------------ queues and completion */
 

@@ -46,7 +46,7 @@ static void an_oversized_item_blocks_only_its_own_partition(void **state) {
 /* ---- small items beside large ones ---- */
 
 static struct publish *large_item(int32_t partition) {
-  return prepare(partition, row_of_size(1, 20000));
+  return prepare(partition, row_of_size(1, 40000));
 }
 
 static void commit_express(void) {
