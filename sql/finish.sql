@@ -17,7 +17,7 @@ BEGIN
   INSERT INTO pgcursus_internal.housekeeping_settings DEFAULT VALUES;
   INSERT INTO pgcursus_internal.disk_budget DEFAULT VALUES ON CONFLICT DO NOTHING;  -- its migration may just have done so
   INSERT INTO pgcursus_internal.zz_last_table DEFAULT VALUES ON CONFLICT DO NOTHING;  -- likewise
-  INSERT INTO pgcursus_internal.outbox_progress (seen, position) VALUES (pg_current_snapshot(), 0);
+  INSERT INTO pgcursus_internal.outbox_progress (seen, last_id) VALUES (pg_current_snapshot(), 0);
   INSERT INTO pgcursus_internal.transaction_cleanup (requests_done, records_done, checked_at) VALUES (0, 0, '-infinity');
   INSERT INTO pgcursus_internal.offset_trim_progress VALUES (0, 0, 0, 0);
   INSERT INTO pgcursus_internal.subject_settings (subject, compatibility, mode) VALUES ('', 'BACKWARD', 'READWRITE');

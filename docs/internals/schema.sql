@@ -617,7 +617,7 @@ CREATE TABLE delayed_records (
 CREATE INDEX delayed_records_due ON delayed_records (deliver_at, id) WHERE byte_count >= 0;
 CREATE INDEX delayed_records_idempotency_key ON delayed_records (log_id, idempotency_key, deliver_at) WHERE idempotency_key IS NOT NULL;
 CREATE INDEX delayed_records_key ON delayed_records (log_id, sha256(key), deliver_at) WHERE key IS NOT NULL;
-CREATE INDEX delayed_records_log ON delayed_records (log_id, deliver_at) WHERE partition >= 0;
+CREATE INDEX delayed_records_log ON delayed_records (log_id, deliver_at, id) WHERE partition >= 0;
 
 -- Delegation tokens (KIP-48); see create_delegation_token().
 CREATE TABLE delegation_tokens (
@@ -652,7 +652,8 @@ CREATE INDEX delegation_tokens_expires_at ON delegation_tokens (expires_at);
 CREATE INDEX delegation_tokens_owner ON delegation_tokens (owner);
 
 -- The progress of deliver_due_records(). Each change inserts a row and deletes the previous one. No delayed
--- record or schedule is due before the floor, unless a row of delayed_count_changes announces it.
+-- record or schedule is due before the floor, unless it is in `backlogs`, or a row of delayed_count_changes
+-- announces it.
 CREATE TABLE delivery_progress (
   -- The greatest is current.
   version bigint NOT NULL,
@@ -662,6 +663,8 @@ CREATE TABLE delivery_progress (
   floor_at timestamp with time zone NOT NULL,
   -- The lowest ID of a record that may be due at that time.
   floor_id bigint NOT NULL,
+  -- The logs with due records below the floor, in the order of their turns.
+  backlogs due_backlog[] NOT NULL DEFAULT '{}'::due_backlog[],
   CONSTRAINT delivery_progress_pkey PRIMARY KEY (version)
 ) WITH (vacuum_truncate=off);
 
@@ -1167,7 +1170,6 @@ CREATE TABLE log_epoch_ends (
   end_offset bigint NOT NULL,
   CONSTRAINT log_epoch_ends_pkey PRIMARY KEY (log_id, partition, epoch, by_append)
 );
-CREATE INDEX log_epoch_ends_by_offset ON log_epoch_ends (log_id, partition, end_offset, epoch) WHERE end_offset > 0;
 
 -- One row that proves that nothing was lost in the current log epoch. PostgreSQL empties unlogged tables after
 -- crash recovery, promotion and point-in-time recovery, and a row restored from a dump has a different xmin or
@@ -1395,15 +1397,16 @@ CREATE TABLE offset_trim_progress (
   CONSTRAINT offset_trim_progress_id_check CHECK (id)
 );
 
--- The relay's progress: it has processed the outbox rows that are visible in `seen` and have an id up to
--- `position`. Each step inserts a row and deletes the previous one.
+-- The relay's progress: it has processed the outbox rows that are visible in `seen`, except for those in
+-- `backlogs`. Each step inserts a row and deletes the previous one.
 CREATE TABLE outbox_progress (
   -- The greatest is current.
   id bigint NOT NULL GENERATED ALWAYS AS IDENTITY,
   -- Snapshot of the last step.
   seen pg_snapshot NOT NULL,
-  -- The greatest ID that has been processed. Lower during a backlog, which is processed in ID order.
-  "position" bigint NOT NULL,
+  -- The greatest ID that has been processed. A greater one in the log shows that an application has appended its
+  -- own records.
+  last_id bigint NOT NULL,
   -- Start time of the server that took the snapshot, which is not valid after a restart.
   server_started_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
   -- NULL if all rows that are visible in `seen` have been processed; otherwise the last snapshot for which that
@@ -1411,6 +1414,8 @@ CREATE TABLE outbox_progress (
   backlog_since pg_snapshot,
   -- The partitions with held or skipped records, in order.
   holds outbox_hold[] NOT NULL DEFAULT '{}'::outbox_hold[],
+  -- The logs with a backlog, in the order of their turns. NULL: unknown, so every log may have one.
+  backlogs outbox_backlog[],
   CONSTRAINT outbox_progress_pkey PRIMARY KEY (id)
 );
 
@@ -1457,11 +1462,11 @@ CREATE TABLE outbox_records (
   payload_digest text,
   -- Its id in delayed_records, which publish() returned. NULL: publish() returned id.
   delayed_id bigint,
-  CONSTRAINT outbox_records_pkey PRIMARY KEY (id)
+  CONSTRAINT outbox_records_pkey PRIMARY KEY (log_id, id)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 CREATE INDEX outbox_records_delayed_id ON outbox_records (delayed_id) WHERE delayed_id IS NOT NULL;
 CREATE INDEX outbox_records_held ON outbox_records (log_id, partition, id) WHERE is_held;
-CREATE INDEX outbox_records_partition ON outbox_records (log_id, partition, xid) WHERE partition >= 0;
+CREATE INDEX outbox_records_partition ON outbox_records ((log_id + 0), partition, xid) WHERE partition >= 0;
 CREATE INDEX outbox_records_xid ON outbox_records (xid) WHERE NOT is_held;
 
 -- What an import knows about each source partition. Its position is the log end offset, so that it commits with
@@ -2136,8 +2141,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_100 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_100)
+  version_99 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_99)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -3146,6 +3151,15 @@ CREATE TYPE cron_fields AS (
   is_either_day boolean
 );
 
+-- A log with delayed records that are due, and below the floor in delivery_progress.
+CREATE TYPE due_backlog AS (
+  log_id bigint,
+  -- Delivery continues at this due time,
+  due_at timestamp with time zone,
+  -- and at this ID.
+  first_id bigint
+);
+
 -- Something that an operation would destroy; see management/effects.sql.
 CREATE TYPE effect AS (
   -- What is affected, such as jobs.
@@ -3393,6 +3407,23 @@ CREATE TYPE older_batch AS (
   end_position bigint
 );
 
+-- A log with more outbox records than the relay has been able to take.
+CREATE TYPE outbox_backlog AS (
+  log_id bigint,
+  -- The relay continues here.
+  first_id bigint
+);
+
+-- An outbox record that a step of the relay may take.
+CREATE TYPE outbox_candidate AS (
+  -- Valid during the statement that has called the step, because its snapshot keeps VACUUM away.
+  row_id tid,
+  log_id bigint,
+  id bigint,
+  partition integer,
+  byte_count integer
+);
+
 -- A partition whose outbox records wait for relay_held_records().
 CREATE TYPE outbox_hold AS (
   log_id bigint,
@@ -3560,7 +3591,9 @@ CREATE TYPE relay_result AS (
   dropped_count integer,
   -- Records dropped by idempotency key, in a row without a partition.
   duplicate_count integer,
-  rejection text
+  rejection text,
+  -- The lowest ID that append_outbox_records() has marked as held.
+  first_held_id bigint
 );
 
 -- When the steps of the relay are due.
@@ -3772,19 +3805,6 @@ CREATE TYPE unhandled_letters AS (
   name text,
   -- Offsets that the queue has neither redriven nor discarded.
   offsets int8multirange
-);
-
--- The result of unpack_arrays(). The arrays are those of record_batches.
-CREATE TYPE unpacked_arrays AS (
-  payloads bytea[],
-  keys bytea[],
-  timestamps bigint[],
-  event_types text[],
-  schema_versions bigint[],
-  aggregate_versions bigint[],
-  metadata text[],
-  headers bytea[],
-  unsupported_codec smallint
 );
 
 -- An unsettled job; see the view jobs.

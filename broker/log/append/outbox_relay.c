@@ -24,7 +24,7 @@
 #define BROKER_IDLE_MAX_WAIT_MS 3000 /* while the broker is idle; below idle_session_timeout */
 #define ERROR_PAUSE_US 1000000
 #define RESPONSE_TIMEOUT_MS 15000
-#define MAX_PARTITIONS 256 /* per result; see limit_relay_step() */
+#define MAX_PARTITIONS 256 /* per result; see relay_step_partitions() */
 
 /* idle_session_timeout releases the advisory lock if this broker hangs. */
 static const char *const setup[] = {"SET statement_timeout = '10s'",

@@ -58,6 +58,7 @@ AS $$
 #print_strict_params off
 DECLARE
   _due_by CONSTANT pg_catalog.timestamptz := coalesce(due_by, clock_timestamp());
+  _logs   bigint[];
   _ids    bigint[];
   _keys   bigint[];
   _key    bigint;
@@ -70,13 +71,14 @@ BEGIN
      WHERE d.deliver_at BETWEEN (SELECT earliest_due_time()) AND _due_by AND d.byte_count >= 0  -- selects the index
      ORDER BY d.deliver_at, d.id
        FOR UPDATE));
-  SELECT coalesce(array_agg(o.id), '{}'), coalesce(array_agg(DISTINCT partition_lock_key(o.log_id, o.partition)), '{}')
-    INTO _ids, _keys
+  SELECT array_agg(o.log_id), array_agg(o.id), array_agg(DISTINCT partition_lock_key(o.log_id, o.partition))
+    INTO _logs, _ids, _keys
     FROM outbox_records o;
   FOR _key IN SELECT k FROM unnest(_keys) k ORDER BY k LOOP
     PERFORM pg_advisory_xact_lock(_key);
   END LOOP;
-  RETURN append_locked_outbox_records(_ids);
+  RETURN (SELECT coalesce(sum(append_locked_outbox_records(l.log_id, l.ids)), 0)::bigint
+            FROM (SELECT o.log_id, array_agg(o.id) AS ids FROM unnest(_logs, _ids) AS o (log_id, id) GROUP BY o.log_id ORDER BY o.log_id) l);
 END
 $$;
 

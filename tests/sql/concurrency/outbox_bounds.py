@@ -90,6 +90,10 @@ with Session() as one, Session() as two, Session() as relay:
     one.run("UPDATE delivery_progress SET floor_at = now(); SELECT after_restore();" + DRAIN)
     log_ends(one, "loaded due", "after_restore_finds_records_that_were_loaded_behind_the_relay")
 
+    one.run(publish("loaded") + "; UPDATE outbox_records SET xid = '3'")
+    one.run(publish("later") + ";" + publish("x", "other") + ";" + RELAY + ";" + DRAIN)
+    log_ends(one, "later loaded", "the_check_finds_a_loaded_record_that_others_have_overtaken")
+
     # The floor passes a due time while the record or schedule is not visible.
     one.run("BEGIN; " + publish("slow", "late", at=SOON))
     two.run(publish("quick", "late", at=SOON) + ";" + PASS + ";" + DRAIN)
@@ -179,5 +183,24 @@ with Session() as one, Session() as two, Session() as relay:
     compare("nor_do_records_that_the_relay_has_never_seen", costs())
     one.run(publish("x", "other", 5000))
     compare("nor_does_the_backlog_of_another_topic", {"publish_now": pages(relay, calls["publish_now"])})
+
+    def check_steps(step, index, name):
+        """Each step takes a turn of one backlog, and must not pass the dead rows of the earlier ones."""
+        entries = f"SELECT pg_stat_get_xact_tuples_returned('{index}'::regclass)"
+        counts = [relay.run(f"BEGIN; {entries}; {step}; {entries}; COMMIT").split() for _ in range(5)]
+        read = [int(after) - int(before) for before, _, after in counts]
+        ok(min(read) >= 1000 and max(read) <= min(read) + 10, name, read)
+
+    one.run(f"SELECT publish_batch('other', NULL::text[], array_agg(n)) FROM generate_series(1, 20000) n; {RELAY}")
+    for _ in range(3):
+        one.run(publish("x", "busy", 1000) + ";" + RELAY)
+    beside = {name: pages(relay, calls[name]) for name in ("publish_now", "check")}
+    compare("nor_do_the_records_that_were_relayed_during_that_backlog", beside)
+    check_steps(RELAY, "outbox_records_pkey", "the_steps_of_a_backlog_do_not_get_slower")
+    one.run(
+        f"""SELECT cardinality(publish_many('other', NULL::text[], array_agg(n), deliver_at => array_agg(now() + interval '1 ms')))
+              FROM generate_series(1, 10000) n; {PASS}; {DELIVER}"""
+    )
+    check_steps(DELIVER, "delayed_records_log", "nor_do_those_of_records_with_one_due_time")
     two.run("COMMIT")
 finish()

@@ -63,9 +63,9 @@ SELECT is(pg_temp.pass(1), 0::bigint, 'a_new_topic_of_the_same_name_gets_none_of
 SELECT pg_temp.run_steps('remove_old_logs()') \g /dev/null
 SELECT is((SELECT count(*) FROM delayed_records), 0::bigint, 'housekeeping_deletes_those_that_are_not_due');
 
--- A step is bounded by bytes, and still moves a record that is larger.
-SELECT pg_temp.later('big', repeat('x', 600000)) FROM generate_series(1, 2) \g /dev/null
-SELECT is(pg_temp.pass(1), 1::bigint, 'a_step_is_bounded_by_bytes');
+-- A step is bounded by bytes, and still moves a record that is larger in each of its two parts.
+SELECT pg_temp.later('big', repeat('x', 600000)) FROM generate_series(1, 3) \g /dev/null
+SELECT is(pg_temp.pass(1), 2::bigint, 'a_step_is_bounded_by_bytes');
 SELECT is((deliver_due_records()).record_count, 1, 'the_next_step_continues');
 
 -- Rights.

@@ -5,7 +5,7 @@ BEGIN;
 SELECT no_plan();
 SELECT count(*) FROM pg_temp.create_topic('t', 2) \g /dev/null
 SELECT count(*) FROM pg_temp.create_topic('u', 1) \g /dev/null
-UPDATE outbox_progress SET server_started_at = pg_postmaster_start_time();
+UPDATE outbox_progress SET (server_started_at, backlogs) = (pg_postmaster_start_time(), '{}');
 
 SELECT publish('t', n, repeat('x', 1000) || n, n % 2) FROM generate_series(1, 1000) n \g /dev/null
 SELECT is((SELECT string_agg(format('%s:%s %s %s', d.partition, d.end_offset, d.record_count, d.more), '; '
@@ -49,8 +49,7 @@ CREATE FUNCTION pg_temp.insert_foreign(_first int) RETURNS void LANGUAGE sql AS 
   UPDATE pgcursus_internal.outbox_records
      SET xid = CASE id % 2 WHEN 0 THEN 3 ELSE pg_current_xact_id()::text::bigint + 9000000000 END::text::xid8;
   UPDATE pgcursus_internal.outbox_progress
-     SET (server_started_at, seen, backlog_since) = (pg_postmaster_start_time(), pg_current_snapshot(), NULL),
-         position = (SELECT min(o.id) - 1 FROM pgcursus_internal.outbox_records o);
+     SET (server_started_at, seen, backlogs, backlog_since) = (pg_postmaster_start_time(), pg_current_snapshot(), '{}', NULL);
 $$;
 SELECT pg_temp.insert_foreign(10) \g /dev/null
 UPDATE outbox_progress SET server_started_at = server_started_at - interval '1 day';

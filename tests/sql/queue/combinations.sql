@@ -4,7 +4,7 @@ BEGIN;
 SELECT no_plan();
 SET client_min_messages = error;
 CREATE FUNCTION pg_temp.relay() RETURNS void LANGUAGE sql AS
-  'SELECT FROM append_outbox_records(ARRAY(SELECT id FROM outbox_records))';
+  'SELECT FROM append_outbox_records(ARRAY(SELECT ctid FROM outbox_records))';
 CREATE FUNCTION pg_temp.work(_group text, _topic text) RETURNS text LANGUAGE sql AS $$
   SELECT string_agg(text_of(t.payload), ' ' ORDER BY t.payload) FROM take(_group, _topic, 99) t, acknowledge(t.receipt)
 $$;

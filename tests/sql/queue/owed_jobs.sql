@@ -7,7 +7,7 @@ SET client_min_messages = error;
 -- Each row is a segment, and every record has expired, unless its topic has a limit of its own.
 CREATE FUNCTION pg_temp.clean() RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  PERFORM FROM append_outbox_records(ARRAY(SELECT id FROM outbox_records)), advance_clock('10 ms');
+  PERFORM FROM append_outbox_records(ARRAY(SELECT ctid FROM outbox_records)), advance_clock('10 ms');
   UPDATE housekeeping_progress SET reviewed_limits = NULL;
   WHILE (retain_logs(168, 0, 1, 1)).more LOOP END LOOP;
   WHILE (compact_logs(0, 1, 1)).more LOOP END LOOP;
@@ -28,7 +28,7 @@ CREATE TEMP TABLE ids (name text PRIMARY KEY, id bigint);
 GRANT SELECT ON ids TO PUBLIC;
 CREATE FUNCTION pg_temp.publish(_topic text, _names text, _key text DEFAULT NULL) RETURNS void LANGUAGE sql AS $$
   INSERT INTO ids SELECT n, publish(_topic, _key, n) FROM unnest(string_to_array(_names, ' ')) n;
-  SELECT FROM append_outbox_records(ARRAY(SELECT id FROM outbox_records));
+  SELECT FROM append_outbox_records(ARRAY(SELECT ctid FROM outbox_records));
 $$;
 CREATE FUNCTION pg_temp.id(_name text) RETURNS bigint LANGUAGE sql AS 'SELECT id FROM ids WHERE name = _name';
 CREATE FUNCTION pg_temp.states(_group text, _topic text, _names text) RETURNS text LANGUAGE sql AS $$

@@ -85,7 +85,7 @@ $$;
 -- Arguments: _setting  the task's state_setting in housekeeping_tasks().
 -- Returns:   -infinity, or the argument of the session's last end_sweep() while an old snapshot exists.
 -- Errors:    none.
--- Tables:    pg_stat_activity, pg_replication_slots (read).
+-- Tables:    as oldest_snapshot_age().
 --
 -- The next search from the start waits until the snapshots from before the last one have ended, because it would pass the
 -- same dead rows. A row that appears behind the position, after a late commit or a step of the clock, is deleted by
@@ -98,13 +98,7 @@ DECLARE
   _state CONSTANT jsonb := nullif(current_setting(_setting, true), '')::jsonb;
   _age   CONSTANT int := age((_state ->> 'xid')::xid);
 BEGIN
-  IF _age >= 0 AND EXISTS (
-       SELECT
-         FROM pg_stat_get_activity(NULL) a
-        WHERE age(a.backend_xmin) > _age AND a.pid <> pg_backend_pid() AND a.usesysid IS NOT NULL  -- not autovacuum
-          AND (a.datid IS NULL OR a.datid = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()))
-        UNION ALL
-       SELECT FROM pg_replication_slots r WHERE age(r.xmin) > _age) THEN
+  IF _age >= 0 AND oldest_snapshot_age() > _age THEN
     RETURN coalesce((_state ->> 'position')::timestamptz, '-infinity');
   END IF;
   PERFORM set_config(_setting, jsonb_build_object('xid', pg_snapshot_xmax(pg_current_snapshot())::xid::text)::text, false);
@@ -123,5 +117,24 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   PERFORM set_config(_setting, (current_setting(_setting)::jsonb || jsonb_build_object('position', _position))::text, false);
+END
+$$;
+
+-- oldest_snapshot_age: the age() of the oldest xmin with which another session or a standby keeps dead rows of this database.
+--
+-- Returns:   NULL if there is none.
+-- Errors:    none.
+-- Tables:    pg_stat_activity, pg_replication_slots (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.oldest_snapshot_age()
+RETURNS int
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN greatest(
+    (SELECT max(age(a.backend_xmin))
+       FROM pg_stat_get_activity(NULL) a
+      WHERE a.pid <> pg_backend_pid() AND a.usesysid IS NOT NULL  -- not autovacuum
+        AND (a.datid IS NULL OR a.datid = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database()))),
+    (SELECT max(age(r.xmin)) FROM pg_replication_slots r));
 END
 $$;

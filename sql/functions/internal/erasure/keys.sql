@@ -61,7 +61,7 @@ AS $$
     FROM (SELECT b.partition, b.base_offset FROM record_batches b WHERE b.log_id = _log_id AND b.packed IS NOT NULL OFFSET 0) p
     JOIN record_rows r ON (r.log_id, r.partition, r.base_offset) = (_log_id, p.partition, p.base_offset)
    UNION ALL
-  SELECT o.key FROM outbox_records o WHERE o.log_id = _log_id AND o.partition >= 0
+  SELECT o.key FROM outbox_records o WHERE o.log_id = _log_id
    UNION ALL
   SELECT d.key FROM delayed_records d WHERE d.log_id = _log_id AND d.partition >= 0
    UNION ALL

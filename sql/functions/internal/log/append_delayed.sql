@@ -194,8 +194,8 @@ $$;
 
 -- earliest_due_time: a lower bound for the due times of the delayed records that the calling statement can see.
 --
--- Returns:   the relay's floor, or an earlier time that it has not learned yet; -infinity if it is far behind, and in
---            a SERIALIZABLE transaction.
+-- Returns:   the relay's floor, the start of a backlog, or an earlier time that the relay has not learned yet; -infinity if
+--            it is far behind, and in a SERIALIZABLE transaction.
 -- Tables:    as delivery_position() and uncounted_delayed_changes().
 --
 -- A search that starts there passes none of the delivered records that an old snapshot keeps. Call it in the statement
@@ -216,6 +216,9 @@ BEGIN
     RETURN '-infinity'::timestamptz;
   END IF;
   _from := delivery_position();
+  IF cardinality(_from.backlogs) > 0 THEN
+    _from.floor_at := least(_from.floor_at, (SELECT min(b.due_at) FROM unnest(_from.backlogs) b));
+  END IF;
   RETURN (SELECT CASE WHEN count(*) < _max_changes THEN least(_from.floor_at, min(c.due_at)) ELSE '-infinity' END
             FROM uncounted_delayed_changes(_from.horizon, _max_changes) c);
 END
@@ -236,7 +239,7 @@ DECLARE
 BEGIN
   SELECT p.* INTO _from FROM pgcursus_internal.delivery_progress p ORDER BY p.version DESC LIMIT 1;
   IF pgcursus_internal.first_unseen_xid(_from.horizon) = '0' THEN
-    RETURN ROW(coalesce(_from.version, 0), ROW(pg_postmaster_start_time(), '0', '{}'), '-infinity', 0)::pgcursus_internal.delivery_progress;
+    RETURN ROW(coalesce(_from.version, 0), ROW(pg_postmaster_start_time(), '0', '{}'), '-infinity', 0, '{}')::pgcursus_internal.delivery_progress;
   END IF;
   RETURN _from;
 END

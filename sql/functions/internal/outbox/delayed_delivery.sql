@@ -11,31 +11,32 @@
 --   finds those rows by their commit horizon, however late they commit, and lowers the floor. The same rows keep the number of
 --   delayed records of each log, without a counter for which publishers would wait.
 --
---   Due records move to the outbox, and the relay appends them like any others.
+--   Due records move to the outbox, one log after another (outbox/delayed_backlogs.sql), and the relay appends them like any
+--   others.
 --
 -- Invariants
---   * No delayed record is due before the floor, unless a row of delayed_count_changes announces it.
+--   * No delayed record is due before the floor, unless it belongs to a backlog, or a row of delayed_count_changes announces it.
 --   * A log's row in delayed_counts and its rows in delayed_count_changes add up to its number of delayed records.
 --   * Only the holder of the relay's advisory lock moves the floor.
 --
 --   relay_violations() in outbox/relay_invariants.sql verifies the first two.
 
--- deliver_due_records: one step of delayed delivery: moves due records to the outbox, in the order of their due times.
+-- deliver_due_records: one step of delayed delivery: moves due records to the outbox, for each topic in the order of their
+-- due times.
 --
 -- Arguments: none.
 -- Returns:   record_count  the number of records moved, including the runs of schedules;
 --            wait_us       microseconds until the next call has work, at most 5 s; 0 if more records are due.
 -- Errors:    none.
--- Tables:    delivery_progress (written), delayed_records (locked), and as update_delayed_counts(), move_delayed_records(),
+-- Tables:    delivery_progress (written), and as update_delayed_counts(), find_due_backlogs(), move_due_backlogs(),
 --            wake_schedules() and run_due_schedules().
 --
--- The delete and the insert share a transaction, so each record moves once. A step moves at most half of what
--- relay_outbox_records() takes, which leaves room for other publishers. It skips records that an open transaction has
+-- The delete and the insert share a transaction, so each record moves once. It skips records that an open transaction has
 -- cancelled, and so waits for no lock.
 --
--- An old snapshot keeps the index entries of delivered records, so every search starts at the floor in delivery_progress.
--- The floor rises to the first record or schedule that remains, even if that is locked, because its cancellation may be
--- rolled back. One that is not visible yet comes with a row of delayed_count_changes, which lowers the floor again.
+-- An old snapshot keeps the index entries of delivered records, so every search starts at the floor in delivery_progress, or
+-- at the start of a backlog. The floor rises to the first schedule that remains, even if that is locked, or to the first record
+-- that no step has read yet. One that is not visible yet comes with a row of delayed_count_changes, which lowers the floor again.
 CREATE OR REPLACE FUNCTION pgcursus_internal.deliver_due_records(OUT record_count int, OUT wait_us bigint)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -44,8 +45,6 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _max_records CONSTANT int := relay_step_records() / 2;
-  _max_bytes   CONSTANT int := relay_step_bytes() / 2;
   _max_wait    CONSTANT interval := interval '5 s';
   _retry       CONSTANT interval := interval '100 ms';
   _now         CONSTANT pg_catalog.timestamptz := clock_timestamp();
@@ -53,8 +52,8 @@ DECLARE
   _new         pgcursus_internal.delivery_progress;
   _counted     pg_catalog.record;
   _next        pg_catalog.record;
-  _ids         bigint[];
-  _found_count int;
+  _found       pg_catalog.record;
+  _moved       pg_catalog.record;
   _schedules   pg_catalog.record;
   _next_at     pg_catalog.timestamptz;
 BEGIN
@@ -71,25 +70,19 @@ BEGIN
     _new.floor_at := least(_new.floor_at, _now);
     _new.floor_id := 0;
   END IF;
-  SELECT n.* INTO _next FROM next_due(_new, _now + _max_wait) n;
+  SELECT n.* INTO _next FROM next_due(_new.floor_at, _new.floor_id, _new.floor_at, _now + _max_wait) n;
   _next_at := _next.due_at;
 
-  IF _next.due_at <= _now THEN
-    SELECT coalesce(array_agg(m.id) FILTER (WHERE m.bytes_before < _max_bytes), '{}'), count(*)::int INTO _ids, _found_count
-      FROM (SELECT d.id, sum(d.byte_count) OVER (ORDER BY d.deliver_at, d.id) - d.byte_count AS bytes_before
-              FROM (SELECT r.id, r.deliver_at, r.byte_count
-                      FROM delayed_records r
-                     WHERE (r.deliver_at, r.id) >= (_new.floor_at, _new.floor_id) AND r.deliver_at <= _now
-                       AND r.byte_count >= 0  -- selects the index
-                     ORDER BY r.deliver_at, r.id
-                     LIMIT _max_records
-                       FOR UPDATE SKIP LOCKED) d) m;
-    PERFORM move_delayed_records(_ids) WHERE _ids <> '{}';
+  IF _next.due_at <= _now OR cardinality(_new.backlogs) > 0 THEN
+    _found := find_due_backlogs(_new, _now);
+    _moved := move_due_backlogs(_new.backlogs, _found.backlogs, _now);
+    _new.backlogs := _moved.backlogs;
     _schedules := run_due_schedules(_new.floor_at, _now);
-    record_count := cardinality(_ids) + _schedules.record_count;
-    SELECT n.* INTO _next FROM next_due(_new, _now + _max_wait) n;
-    _next_at := CASE WHEN _next.due_at > _now THEN greatest(_next.due_at, _now + interval '20 ms')  -- close records share a step
-                     WHEN _found_count > 0 OR _schedules.has_run THEN _now
+    record_count := _moved.record_count + _schedules.record_count;
+    SELECT n.* INTO _next FROM next_due(_found.next_at, _found.next_id, _new.floor_at, _now + _max_wait) n;
+    _next_at := CASE WHEN _next.due_at > _now AND cardinality(_new.backlogs) = 0
+                     THEN greatest(_next.due_at, _now + interval '20 ms')  -- close records share a step
+                     WHEN _moved.record_count > 0 OR _schedules.has_run THEN _now
                      ELSE _now + _retry END;  -- all were locked
   END IF;
   IF _counted.change_count > 0 OR record_count > 0 THEN  -- more changes may have to be counted
@@ -100,10 +93,10 @@ BEGIN
   _new.floor_at := least(_next.due_at, _now);
   _new.floor_id := CASE WHEN _next.due_at <= _now THEN _next.id ELSE 0 END;
   -- Without any work, the floor still has to pass the records that were cancelled earlier, and to follow a clock back.
-  IF _counted.change_count > 0 OR record_count > 0
+  IF _counted.change_count > 0 OR record_count > 0 OR _new.backlogs <> _old.backlogs
      OR _new.floor_at NOT BETWEEN _old.floor_at AND _old.floor_at + interval '1 minute' THEN
     DELETE FROM delivery_progress p WHERE p.version = _old.version;
-    INSERT INTO delivery_progress VALUES (_old.version + 1, _new.horizon, _new.floor_at, _new.floor_id);
+    INSERT INTO delivery_progress VALUES (_old.version + 1, _new.horizon, _new.floor_at, _new.floor_id, _new.backlogs);
   END IF;
 END
 $$;
@@ -120,10 +113,7 @@ $$;
 -- The function runs no query while nothing changes.
 CREATE OR REPLACE FUNCTION pgcursus_internal.count_delay_changes(_known bigint)
 RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER
-SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
-SET client_min_messages = warning SET debug_print_plan = off
-SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _count CONSTANT bigint := coalesce(pg_sequence_last_value('delayed_count_changes_id_seq'), 0) + 1;
@@ -293,27 +283,28 @@ BEGIN
 END
 $$;
 
--- next_due (private): finds the first delayed record or schedule from a floor on, even if it is locked.
+-- next_due (private): finds the first delayed record or schedule from a due time on, even if it is locked.
 --
--- Arguments: _from  the floor; _until  where the search ends.
+-- Arguments: _record_at, _record_id  where the search for records begins; _schedule_at  likewise for schedules;
+--            _until  where both end.
 -- Returns:   one row: due_at, and the record's id or 0 for a schedule. If there is neither, due_at is _until.
 -- Tables:    delayed_records, schedule_definitions (read).
 --
 -- There is no SET clause, so that it can be inlined.
-CREATE OR REPLACE FUNCTION pgcursus_internal.next_due(_from pgcursus_internal.delivery_progress, _until timestamptz)
+CREATE OR REPLACE FUNCTION pgcursus_internal.next_due(_record_at timestamptz, _record_id bigint, _schedule_at timestamptz, _until timestamptz)
 RETURNS TABLE (due_at timestamptz, id bigint)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   (SELECT r.deliver_at, r.id
      FROM pgcursus_internal.delayed_records r
-    WHERE (r.deliver_at, r.id) >= ((_from).floor_at, (_from).floor_id) AND r.deliver_at < _until
+    WHERE (r.deliver_at, r.id) >= (_record_at, _record_id) AND r.deliver_at < _until
       AND r.byte_count >= 0  -- selects the index
     ORDER BY r.deliver_at, r.id
     LIMIT 1)
    UNION ALL
   (SELECT s.due_at, 0
      FROM pgcursus_internal.schedule_definitions s
-    WHERE s.due_at >= (_from).floor_at AND s.due_at < _until
+    WHERE s.due_at >= _schedule_at AND s.due_at < _until
     ORDER BY s.due_at
     LIMIT 1)
    UNION ALL

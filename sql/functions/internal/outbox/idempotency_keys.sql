@@ -19,13 +19,13 @@
 
 -- claim_published_keys: records the idempotency keys of outbox records, for append_outbox_records().
 --
--- Arguments: _ids  the records, which the caller has locked. Of several with one key, the first that is not
+-- Arguments: _rows  the ctids of the records, which the caller has locked. Of several with one key, the first that is not
 --              cancelled gets it.
 -- Tables:    outbox_records, job_outcomes (read), published_keys (written), and as record_dropped().
 --
 -- A cancelled job loses its key to the next record that has it. The call waits for an open transaction that has claimed
 -- one of the keys.
-CREATE OR REPLACE FUNCTION pgcursus_internal.claim_published_keys(_ids bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.claim_published_keys(_rows tid[])
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -37,11 +37,11 @@ BEGIN
                     WHERE p.log_id = o.log_id AND p.idempotency_key = o.idempotency_key
                       AND EXISTS (SELECT FROM job_cancellations(p.log_id, p.record_id)))
              FROM outbox_records o
-            WHERE o.id = ANY (_ids) AND o.idempotency_key IS NOT NULL));
+            WHERE o.ctid = ANY (_rows) AND o.idempotency_key IS NOT NULL));
   INSERT INTO published_keys (log_id, idempotency_key, record_id)
   SELECT o.log_id, o.idempotency_key, coalesce(o.delayed_id, o.id)
     FROM outbox_records o
-   WHERE o.id = ANY (_ids) AND o.idempotency_key IS NOT NULL
+   WHERE o.ctid = ANY (_rows) AND o.idempotency_key IS NOT NULL
    ORDER BY EXISTS (SELECT FROM job_cancellations(o.log_id, coalesce(o.delayed_id, o.id))), o.id
       ON CONFLICT DO NOTHING;
   PERFORM record_dropped(array_agg(d.log_id), array_agg(d.id), array_agg(d.original))
@@ -49,7 +49,7 @@ BEGIN
                   (SELECT k.record_id FROM published_keys k
                     WHERE k.log_id = o.log_id AND k.idempotency_key = o.idempotency_key) AS original
              FROM outbox_records o
-            WHERE o.id = ANY (_ids) AND o.idempotency_key IS NOT NULL
+            WHERE o.ctid = ANY (_rows) AND o.idempotency_key IS NOT NULL
            OFFSET 0) d
     WHERE d.original <> d.id
    HAVING count(*) > 0;
@@ -58,15 +58,15 @@ $$;
 
 -- try_claim_published_keys: claim_published_keys() for the relay, which must not wait for an application's transaction.
 --
--- Returns:   false if a key is busy, and none was claimed; NULL without _ids.
+-- Returns:   false if a key is busy, and none was claimed; NULL without _rows.
 -- Tables:    as claim_published_keys().
-CREATE OR REPLACE FUNCTION pgcursus_internal.try_claim_published_keys(_ids bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.try_claim_published_keys(_rows tid[])
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE STRICT
 SET lock_timeout = '5ms'
 AS $$
 BEGIN
-  PERFORM claim_published_keys(_ids);
+  PERFORM claim_published_keys(_rows);
   RETURN true;
 EXCEPTION WHEN lock_not_available THEN
   RETURN false;
@@ -145,12 +145,12 @@ BEGIN
       INTO _found
       FROM (SELECT 'pending' AS state, o.log_id, o.partition, NULL::timestamptz AS deliver_at, o.idempotency_key
               FROM outbox_records o
-             WHERE o.id = _id AND o.delayed_id IS NULL
+             WHERE o.log_id = _log_id AND o.id = _id AND o.delayed_id IS NULL
              UNION ALL
             SELECT 'pending', o.log_id, o.partition, NULL, o.idempotency_key FROM outbox_records o WHERE o.delayed_id = _id
              UNION ALL
             SELECT 'delayed', d.log_id, d.partition, d.deliver_at, d.idempotency_key FROM delayed_records d WHERE d.id = _id) r
-     WHERE r.log_id = _log_id;
+     WHERE r.log_id + 0 = _log_id;  -- "+ 0" avoids the indexes on log_id
     IF NOT FOUND THEN
       SELECT CASE WHEN d.duplicate_of IS NULL THEN 'cancelled' ELSE 'duplicate' END, d.duplicate_of
         INTO _found.state, _found.duplicate_of

@@ -13,28 +13,19 @@
 --   transaction B inserts ID 2 and commits, and the relay remembers 2. When A commits, no poll asks for ID 1.
 --
 -- Design
---   Each row also has the ID of its transaction, xid, and the relay remembers a snapshot as well as an ID. Both are in the
---   row of outbox_progress (relay_position()):
+--   Each row also has the ID of its transaction, xid, and the relay remembers a snapshot instead of an ID. It is `seen` in the
+--   row of outbox_progress (relay_position()), and lists the transactions that had not committed by the last step: those in
+--   its xip, and all from its xmax on. Transaction A is among them.
 --
---     seen      the snapshot of the last step. It lists the transactions that had not committed by then: those in its xip,
---               and all from its xmax on. Transaction A is among them.
---     position  the ID that divides the two searches below: normally the greatest that has been processed.
+--   A step of relay_outbox_records() looks up by xid the rows whose transaction is visible now, but was not visible in `seen`
+--   (newly_committed_records()). A transaction changes from invisible to visible between exactly one pair of successive
+--   snapshots, so exactly one step finds A's row, however low its ID is. The search passes no dead index entries of relayed
+--   rows. The step deletes the rows, appends them to the log in ID order (outbox/relay_append.sql) and stores its snapshot,
+--   all in one transaction.
 --
---   A step of relay_outbox_records() takes two sets of rows, in one snapshot, which becomes the next `seen`:
---
---     1. Late rows: those up to `position` whose transaction is visible now, but was not visible in `seen`.
---        newly_committed_records() looks them up by xid. A transaction changes from invisible to visible between exactly one
---        pair of successive snapshots, so exactly one step finds A's row, however low its ID is.
---     2. All visible rows above `position`, by ID.
---
---   Except during a backlog, neither search scans the dead index entries of relayed rows.
---   The step sorts the rows by ID, deletes them, appends them to the log
---   (outbox/relay_append.sql) and stores the new position, all in one transaction.
---
---   Backlog. A step is limited in records, bytes and partitions. If it leaves visible rows behind, it sets `position` to the
---   last ID that it has processed, so that the rest belongs to the second set of the next step. backlog_since then keeps
---   the last snapshot whose rows were all processed, so that unrelayed_records() still finds the rest by xid. If the late rows
---   alone are too many for one step, `position` is first lowered below all of them.
+--   Backlogs. A step is limited in records, bytes and partitions. For each log of which it leaves visible rows behind, it
+--   stores a backlog: the ID at which later steps continue (outbox/relay_backlogs.sql). backlog_since then keeps the last
+--   snapshot whose rows were all processed, so that unrelayed_records() still finds a partition's rows by xid.
 --
 --   Holds. The relay must not wait for a partition that an application's transaction has locked, because all other partitions
 --   would wait too. It marks the partition's rows as is_held, and stores a hold: the partition and its lowest held ID. Later
@@ -48,15 +39,15 @@
 --   outbox/relay_schedule.sql decides when each step runs.
 --
 -- Invariants
---   * Every row that is visible in `seen` and has an ID up to `position` has been deleted, held or skipped.
---   * Without a backlog, that holds for every row that is visible in `seen`, whatever its ID. With one, it holds for every row
---     that is visible in backlog_since.
+--   * Every row that is visible in `seen` has been deleted, held or skipped, unless its log has a backlog whose first_id is at
+--     most the row's ID.
+--   * That holds without the exception for every row that is visible in backlog_since.
 --   * Every held or skipped row has a hold for its partition, whose first_id is at most the row's ID.
 --   * One session relays at a time, because each step holds the relay's advisory lock.
 --   * A transaction that had written before the step does not advance the position.
 --     Its snapshot would count its own later rows as seen.
 --   * Records keep their order within a partition: a transaction that has seen a record publishes with a greater ID, and each
---     step takes the lowest IDs.
+--     step takes the lowest IDs of a log.
 --
 --   relay_violations() in outbox/relay_invariants.sql verifies the first three.
 
@@ -66,7 +57,8 @@
 -- Returns:   a relay_result per partition, and one without a partition for duplicates. is_held without a partition
 --            means that prepare_relay() returned false, or that records were skipped.
 -- Errors:    as prepare_relay().
--- Tables:    skipped_outbox_records (written), outbox_records, and as store_relay_position() and append_outbox_records().
+-- Tables:    skipped_outbox_records (written), outbox_records (locked), and as choose_relay_step(),
+--            store_relay_position() and append_outbox_records().
 --
 -- The step waits only about 5 ms for partition locks, and is bounded by records, bytes and partitions, so it delays appends
 -- only briefly.
@@ -79,19 +71,17 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 #print_strict_params off
 DECLARE
-  _max_records CONSTANT int := relay_step_records();
-  _max_burst   CONSTANT int := 100000;  -- late rows among which the lowest ID is searched
   -- A transaction that has already written must not advance the position: the relay would miss any records that it
   -- publishes afterwards.
   _may_advance CONSTANT boolean := pg_current_xact_id_if_assigned() IS NULL;
   -- The last snapshot in which this session had nothing left to relay.
   _empty_at    CONSTANT pg_catalog.pg_snapshot := nullif(current_setting('pgcursus.outbox_snapshot', true), '')::pg_snapshot;
   _from        pgcursus_internal.outbox_progress;
-  _poll        pg_catalog.record;
-  _ids         bigint[];
+  _step        pg_catalog.record;
+  _had_backlog boolean;
   _more        boolean;
-  _locked      bigint[];
-  _keyed       bigint[];  -- those with an idempotency key
+  _locked      pg_catalog.tid[];
+  _keyed       pg_catalog.tid[];  -- those with an idempotency key
   _new_holds   pgcursus_internal.outbox_hold[];
   _result      pgcursus_internal.relay_result;
 BEGIN
@@ -108,60 +98,43 @@ BEGIN
   END IF;
   PERFORM check_restore_is_complete();  -- as in housekeeping_tasks()
   _from := relay_position();
-  LOOP
-    -- The late rows, and then those above the position. Scanning the IDs above the position also visits uncommitted rows,
-    -- which is slow beside a large open transaction. Skip that scan if nothing has committed and there is no backlog.
-    SELECT pg_current_snapshot() AS seen, count(*) > _max_records AS is_burst,
-           array_agg(n.id) FILTER (WHERE n.id <= _from.position)
-           || CASE WHEN count(*) > 0 OR _from.backlog_since IS NOT NULL
-                   THEN ARRAY(SELECT s.id FROM outbox_records s
-                               WHERE s.id > _from.position AND s.is_held IS FALSE
-                               ORDER BY s.id
-                               LIMIT _max_records + 1) END AS ids
-      INTO _poll
-      FROM (SELECT n.id
-              FROM newly_committed_records(_from.seen) n
-             WHERE _from.backlog_since IS NULL OR n.id <= _from.position
-             LIMIT _max_records + 1) n;
-    IF _poll.ids IS NULL THEN
-      PERFORM set_config('pgcursus.outbox_snapshot', _poll.seen::text, false) WHERE _may_advance;
-      RETURN;
+  _step := choose_relay_step(_from);
+  _had_backlog := _from.backlog_since IS NOT NULL;
+  _more := cardinality(_step.backlogs) > 0;
+  IF _may_advance THEN
+    _from.backlog_since := CASE WHEN _more THEN coalesce(_from.backlog_since, _from.seen) END;
+    _from.backlogs := _step.backlogs;
+    _from.seen := _step.seen;
+  END IF;
+  IF cardinality(_step.records) = 0 THEN
+    PERFORM set_config('pgcursus.outbox_snapshot', _step.seen::text, false) WHERE _may_advance;
+    IF _had_backlog AND _may_advance THEN  -- as after a restart; a lost change is repeated by the next poll
+      PERFORM set_config('synchronous_commit', 'off', true), store_relay_position(_from);
     END IF;
-    EXIT WHEN NOT _poll.is_burst;
-    -- More rows have committed than one step can take, and the lowest IDs must go first. Make them a backlog that begins at
-    -- their lowest ID, or at 0 if finding that would take too long.
-    SELECT coalesce(_from.backlog_since, _from.seen), pg_current_snapshot(),
-           CASE WHEN count(*) < _max_burst THEN least(_from.position, min(n.id) - 1) ELSE 0 END
-      INTO _from.backlog_since, _from.seen, _from.position
-      FROM (SELECT n.id FROM newly_committed_records(_from.seen) n LIMIT _max_burst) n;
-  END LOOP;
+    RETURN;
+  END IF;
   IF NOT prepare_relay() THEN
     RETURN NEXT relay_result_of(_is_held => true, _more => false);
     RETURN;
   END IF;
 
-  _ids := limit_relay_step(_poll.ids);
-  _more := cardinality(_ids) < cardinality(_poll.ids);
-  IF _may_advance THEN
-    _from.position := CASE WHEN _more THEN coalesce(_ids[cardinality(_ids)], (SELECT min(i) - 1 FROM unnest(_poll.ids) i))
-                           ELSE greatest(_from.position, _ids[cardinality(_ids)]) END;
-    _from.backlog_since := CASE WHEN _more THEN coalesce(_from.backlog_since, _from.seen) END;
-    _from.seen := _poll.seen;
-  END IF;
-
   -- An application's transaction that has appended a record itself (flush_outbox()), or another with its key,
   -- must not stop the relay.
-  SELECT coalesce(array_agg(l.id), '{}'), array_agg(l.id) FILTER (WHERE l.idempotency_key IS NOT NULL) INTO _locked, _keyed
-    FROM (SELECT s.id, s.idempotency_key FROM outbox_records s WHERE s.id = ANY (_ids) FOR UPDATE SKIP LOCKED) l;
+  SELECT coalesce(array_agg(l.ctid), '{}'), array_agg(l.ctid) FILTER (WHERE l.has_key), greatest(max(l.id), _from.last_id)
+    INTO _locked, _keyed, _from.last_id
+    FROM (SELECT s.ctid, s.id, s.idempotency_key IS NOT NULL AS has_key
+            FROM outbox_records s
+           WHERE s.ctid = ANY (ARRAY(SELECT (unnest(_step.records)).row_id))
+             FOR UPDATE SKIP LOCKED) l;
   IF NOT try_claim_published_keys(_keyed) THEN
     _locked := ARRAY(SELECT unnest(_locked) EXCEPT SELECT unnest(_keyed));
   END IF;
-  IF cardinality(_locked) < cardinality(_ids) THEN
+  IF cardinality(_locked) < cardinality(_step.records) THEN
     WITH skipped AS (
       INSERT INTO skipped_outbox_records (log_id, partition, id)
       SELECT s.log_id, s.partition, s.id
         FROM outbox_records s
-       WHERE s.id = ANY (ARRAY(SELECT unnest(_ids) EXCEPT SELECT unnest(_locked)))
+       WHERE s.ctid = ANY (ARRAY(SELECT (unnest(_step.records)).row_id EXCEPT SELECT unnest(_locked)))
           ON CONFLICT DO NOTHING
       RETURNING ROW(log_id, partition, id)::outbox_hold AS hold
     )
@@ -170,16 +143,12 @@ BEGIN
   END IF;
 
   PERFORM pg_advisory_xact_lock(lock_class('task'), task_lock_key('relay_appending')),  -- for spin_for_partition_lock()
-          set_config('pgcursus.outbox_snapshot', CASE WHEN _may_advance AND NOT _more THEN _poll.seen::text ELSE '' END, false);
-  FOR _result IN
-    SELECT m.log_id, m.partition, max(m.end_offset), sum(m.record_count)::int, bool_or(m.is_held), _more,
-           min(m.topic), sum(m.dropped_count)::int, sum(m.duplicate_count)::int, max(m.rejection)
-      FROM append_outbox_records(_locked, _from.holds) m
-     GROUP BY m.log_id, m.partition
-  LOOP
+          set_config('pgcursus.outbox_snapshot', CASE WHEN _may_advance AND NOT _more THEN _step.seen::text ELSE '' END, false);
+  FOR _result IN SELECT * FROM append_outbox_records(_locked, _from.holds) LOOP
     IF _result.is_held THEN
-      _new_holds := _new_holds || ROW(_result.log_id, _result.partition, _ids[1])::outbox_hold;
+      _new_holds := _new_holds || ROW(_result.log_id, _result.partition, _result.first_held_id)::outbox_hold;
     END IF;
+    _result.more := _more;
     RETURN NEXT _result;
   END LOOP;
   IF _new_holds IS NOT NULL THEN
@@ -212,6 +181,7 @@ DECLARE
   _from        pgcursus_internal.outbox_progress;
   _held        pgcursus_internal.outbox_hold;
   _ids         bigint[];
+  _rows        pg_catalog.tid[];
   _is_held     boolean;
 BEGIN
   IF NOT try_lock_relay() THEN
@@ -241,21 +211,22 @@ BEGIN
       DELETE FROM skipped_outbox_records s
        WHERE s.log_id = _held.log_id AND s.partition = _held.partition AND s.id >= _held.first_id
       RETURNING s.id)
-    UPDATE outbox_records r SET is_held = true WHERE r.id = ANY (ARRAY(SELECT s.id FROM skipped s));
+    UPDATE outbox_records r SET is_held = true WHERE r.ctid = ANY (outbox_rows(_held.log_id, ARRAY(SELECT s.id FROM skipped s)));
     SELECT array_agg(m.id) INTO _ids
       FROM (SELECT s.id, sum(s.byte_count) OVER (ORDER BY s.id) - s.byte_count AS bytes_before
               FROM held_outbox_records(_held, relay_step_records()) s) m
      WHERE m.bytes_before < relay_step_bytes();
-    IF NOT try_claim_published_keys(_ids) THEN
+    _rows := ARRAY(SELECT r.ctid FROM outbox_records r WHERE r.ctid = ANY (outbox_rows(_held.log_id, _ids)) FOR UPDATE);
+    IF NOT try_claim_published_keys(_rows) THEN
       _is_held := true;
-      _ids := NULL;
+      _rows := NULL;
     END IF;
   END IF;
   RETURN QUERY
   SELECT _held.log_id, _held.partition, max(m.end_offset), coalesce(sum(m.record_count), 0)::int,
          coalesce(bool_or(m.is_held), _is_held), NOT coalesce(bool_or(m.is_held), _is_held), min(m.topic),
-         coalesce(sum(m.dropped_count), 0)::int, coalesce(sum(m.duplicate_count), 0)::int, max(m.rejection)
-    FROM append_outbox_records(_ids) m;
+         coalesce(sum(m.dropped_count), 0)::int, coalesce(sum(m.duplicate_count), 0)::int, max(m.rejection), min(m.first_held_id)
+    FROM append_outbox_records(_rows) m;
   IF NOT _is_held THEN  -- the hold moves on to the next record, or ends
     _from.holds := merge_holds(array_remove(_from.holds, _held) || ARRAY(
       SELECT ROW(s.log_id, s.partition, s.id)::outbox_hold FROM held_outbox_records(_held, 1) s));
@@ -271,10 +242,9 @@ $$;
 --            was_missed  the relay's polls do not find a record, so its position has been reset. This happens when rows are
 --              loaded into outbox_records with the transaction ids of another server.
 -- Errors:    none.
--- Tables:    outbox_records, record_ids (read), and as store_relay_position().
+-- Tables:    outbox_records, skipped_outbox_records, record_ids (read), and as missed_record_time() and store_relay_position().
 --
--- It reads the records beyond the relay's position by id, and so does not depend on their transaction ids. It also moves
--- the position past the records that flush_outbox() has appended, which the relay never sees.
+-- It also moves the position past the records that flush_outbox() has appended, which the relay never sees.
 CREATE OR REPLACE FUNCTION pgcursus_internal.check_outbox_delay(OUT delay_us bigint, OUT was_missed boolean)
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -287,38 +257,33 @@ DECLARE
   _is_relay    CONSTANT boolean := try_lock_relay();
   _from        pgcursus_internal.outbox_progress := relay_position();
   _found       pg_catalog.record;
+  _oldest      pg_catalog.timestamptz;
 BEGIN
   PERFORM set_config('pgcursus.outbox_snapshot', '', false);  -- the next poll reads the stored position
-  SELECT pg_current_snapshot() AS seen, n.xid AS next_xid,
-         least(n.staged_at, (SELECT min(l.staged_at) FROM (SELECT * FROM newly_committed_records(_from.seen) LIMIT 1000) l))
-           AS pending_since,
+  SELECT pg_current_snapshot() AS seen, missed_record_time(_from) AS missed_since,
+         (SELECT min(n.staged_at) FROM (SELECT * FROM newly_committed_records(_from.seen) LIMIT 1000) n) AS new_since,
+         (SELECT min(r.staged_at)
+            FROM unnest(coalesce(_from.backlogs, outbox_starts())) b, backlog_records(b.log_id, b.first_id, 1) r) AS queued_since,
          (SELECT min(s.staged_at) FROM unnest(_from.holds) h, held_outbox_records(h, 1) s) AS held_since,
-         (SELECT min(s.staged_at)
-            FROM outbox_records s
-           WHERE s.id = ANY (ARRAY(SELECT (SELECT min(k.id)
-                                             FROM skipped_outbox_records k
-                                            WHERE k.log_id = h.log_id AND k.partition = h.partition AND k.id >= h.first_id)
-                                     FROM unnest(_from.holds) h))) AS skipped_since,
-         (SELECT i.max_id FROM record_ids i WHERE i.max_id > _from.position ORDER BY i.max_id DESC LIMIT 1) AS flushed_id
-    INTO _found
-    FROM (SELECT) one
-    LEFT JOIN (SELECT s.xid, s.staged_at
-                 FROM outbox_records s
-                WHERE s.id > _from.position AND s.is_held IS FALSE
-                ORDER BY s.id
-                LIMIT 1) n ON true;
-  delay_us := greatest((extract(epoch FROM clock_timestamp() - least(_found.pending_since, _found.held_since, _found.skipped_since))
-                        * 1000000)::bigint, 0);
-  -- newly_committed_records() finds the transactions that are visible now and were not visible in `seen`.
-  was_missed := _from.backlog_since IS NULL AND _found.next_xid IS NOT NULL
-                AND (pg_visible_in_snapshot(_found.next_xid, _from.seen) OR NOT pg_visible_in_snapshot(_found.next_xid, _found.seen));
+         (SELECT min((SELECT s.staged_at
+                        FROM outbox_records s
+                       WHERE s.log_id = h.log_id
+                         AND s.id = (SELECT min(k.id)
+                                       FROM skipped_outbox_records k
+                                      WHERE k.log_id = h.log_id AND k.partition = h.partition AND k.id >= h.first_id)))
+            FROM unnest(_from.holds) h) AS skipped_since,
+         (SELECT i.max_id FROM record_ids i WHERE i.max_id > _from.last_id ORDER BY i.max_id DESC LIMIT 1) AS flushed_id
+    INTO _found;
+  _oldest := least(_found.missed_since, _found.new_since, _found.queued_since, _found.held_since, _found.skipped_since);
+  delay_us := greatest((extract(epoch FROM clock_timestamp() - _oldest) * 1000000)::bigint, 0);
+  was_missed := _found.missed_since IS NOT NULL;
   IF _is_relay AND was_missed THEN
     PERFORM set_config('synchronous_commit', 'off', true);  -- a lost change is repeated by the next check
     UPDATE outbox_progress p SET server_started_at = '-infinity' WHERE p.id = _from.id;  -- see relay_position()
-  ELSIF _is_relay AND _may_advance AND _found.pending_since IS NULL AND _found.flushed_id IS NOT NULL THEN
+  ELSIF _is_relay AND _may_advance AND _found.new_since IS NULL AND _found.flushed_id IS NOT NULL THEN
     PERFORM set_config('synchronous_commit', 'off', true);
     _from.seen := _found.seen;
-    _from.position := _found.flushed_id;
+    _from.last_id := _found.flushed_id;
     PERFORM store_relay_position(_from);
   END IF;
 END
@@ -329,7 +294,7 @@ $$;
 -- Tables:    outbox_records, skipped_outbox_records (read), and as relay_position().
 --
 -- A step of the relay stores its position in the transaction that deletes, holds or skips the rows. In every snapshot, a row
--- is therefore either of a transaction that the position does not cover, or in one of its holds. Except during a backlog,
+-- is therefore either of a transaction that the position does not cover, or in one of its holds. Unless the log has a backlog,
 -- the only rows that it passes after the relay has deleted them are those that the last step has held: they have the
 -- transaction ID of that step, which the next position covers. There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.unrelayed_records(_log_id bigint, _partition int)
@@ -337,7 +302,7 @@ RETURNS SETOF pgcursus_internal.outbox_records
 LANGUAGE sql STABLE
 AS $$
   SELECT r.*
-    FROM (SELECT coalesce(p.backlog_since, p.seen) AS covered, p.holds FROM pgcursus_internal.relay_position() p OFFSET 0) p
+    FROM (SELECT pgcursus_internal.covered_snapshot(p, _log_id) AS covered, p.holds FROM pgcursus_internal.relay_position() p OFFSET 0) p
    CROSS JOIN LATERAL (
       SELECT s.* FROM pgcursus_internal.uncovered_outbox_records(_log_id, _partition, p.covered) s
        UNION ALL
@@ -347,11 +312,11 @@ AS $$
           SELECT s.* FROM pgcursus_internal.held_outbox_records(h, NULL) s
            UNION ALL
           SELECT s.*
-            FROM pgcursus_internal.outbox_records s
-           WHERE s.id = ANY (ARRAY(SELECT k.id
-                                     FROM pgcursus_internal.skipped_outbox_records k
-                                    WHERE k.log_id = h.log_id AND k.partition = h.partition AND k.id >= h.first_id))
-             AND s.is_held IS FALSE) s
+            FROM pgcursus_internal.skipped_outbox_records k
+           CROSS JOIN LATERAL (
+              SELECT s.* FROM pgcursus_internal.outbox_records s WHERE s.log_id = k.log_id AND s.id = k.id
+              OFFSET 0) s  -- one lookup for each record
+           WHERE k.log_id = h.log_id AND k.partition = h.partition AND k.id >= h.first_id AND NOT s.is_held) s
        WHERE h.log_id = _log_id AND h.partition = _partition AND pg_visible_in_snapshot(s.xid, p.covered)
       OFFSET 0) r
 $$;
@@ -367,12 +332,13 @@ RETURNS boolean
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-  _from CONSTANT outbox_progress := relay_position();
+  _from    CONSTANT outbox_progress := relay_position();
+  _covered CONSTANT pg_snapshot := covered_snapshot(_from, _log_id);
 BEGIN
   IF cardinality(_from.holds) > 0 THEN
     RETURN true;
   END IF;
-  RETURN EXISTS (SELECT FROM uncovered_outbox_records(_log_id, _partition, coalesce(_from.backlog_since, _from.seen)));
+  RETURN EXISTS (SELECT FROM uncovered_outbox_records(_log_id, _partition, _covered));
 END
 $$;
 
@@ -398,7 +364,7 @@ BEGIN
   IF _from.server_started_at IS DISTINCT FROM pg_postmaster_start_time()
      OR pg_snapshot_xmax(_from.seen) > pg_snapshot_xmax(pg_current_snapshot()) THEN
     _from.seen := pg_current_snapshot();
-    _from.position := 0;
+    _from.backlogs := NULL;
     _from.backlog_since := '1:1:';  -- no transaction is visible in it
     _from.holds := merge_holds(ARRAY(
       SELECT ROW(s.log_id, s.partition, s.id)::outbox_hold FROM outbox_records s WHERE s.is_held
@@ -412,7 +378,7 @@ $$;
 -- newly_committed_records: the outbox records of transactions that have committed since a snapshot, unless they are held.
 --
 -- Arguments: _seen  the snapshot.
--- Returns:   the id of each record, and when it was published.
+-- Returns:   those columns of each record that choose_relay_step() needs, and when it was published.
 -- Errors:    none.
 -- Tables:    outbox_records (read).
 --
@@ -420,14 +386,14 @@ $$;
 -- and old snapshots do not add to its cost. The
 -- result includes the calling transaction's own records.
 CREATE OR REPLACE FUNCTION pgcursus_internal.newly_committed_records(_seen pg_snapshot)
-RETURNS TABLE (id bigint, staged_at timestamptz)
+RETURNS TABLE (row_id tid, log_id bigint, id bigint, partition int, byte_count int, staged_at timestamptz)
 LANGUAGE sql STABLE
 AS $$
-  SELECT s.id, s.staged_at
+  SELECT s.ctid, s.log_id, s.id, s.partition, s.byte_count, s.staged_at
     FROM pgcursus_internal.outbox_records s
    WHERE s.xid >= pg_snapshot_xmax(_seen) AND s.xid < pg_snapshot_xmax(pg_current_snapshot()) AND NOT s.is_held
    UNION ALL
-  SELECT s.id, s.staged_at
+  SELECT s.ctid, s.log_id, s.id, s.partition, s.byte_count, s.staged_at
     FROM pgcursus_internal.outbox_records s
    WHERE s.xid = ANY (ARRAY(SELECT x FROM (SELECT pg_snapshot_xip(_seen)) AS o (x)
                              WHERE pg_visible_in_snapshot(x, pg_current_snapshot()))
@@ -436,17 +402,21 @@ AS $$
      AND NOT s.is_held
 $$;
 
--- relay_step_records: the most records that one step moves. It then holds its partitions for about 20 ms.
-CREATE OR REPLACE FUNCTION pgcursus_internal.relay_step_records()
-RETURNS int
-LANGUAGE sql IMMUTABLE
-RETURN 2000;
-
--- relay_step_bytes: likewise, the size at which a step ends.
-CREATE OR REPLACE FUNCTION pgcursus_internal.relay_step_bytes()
-RETURNS int
-LANGUAGE sql IMMUTABLE
-RETURN 1048576;
+-- outbox_rows: returns the ctids of those of a log's records that are in the outbox.
+--
+-- Tables:    outbox_records (read).
+--
+-- For "log_id = _log_id AND id = ANY (_ids)", a plan that was made for an empty table reads all of the log's rows.
+CREATE OR REPLACE FUNCTION pgcursus_internal.outbox_rows(_log_id bigint, _ids bigint[])
+RETURNS tid[]
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN ARRAY(SELECT r.ctid
+                 FROM unnest(_ids) AS i (id)
+                CROSS JOIN LATERAL (SELECT s.ctid FROM outbox_records s WHERE s.log_id = _log_id AND s.id = i.id OFFSET 0) r);
+END
+$$;
 
 -- prepare_relay (private): prepares the current transaction for relaying outbox records.
 --
@@ -471,39 +441,6 @@ BEGIN
     PERFORM check_standbys();
   END IF;
   RETURN coalesce(current_setting('pgcursus.standby_is_missing', true), '') <> 'on';
-END
-$$;
-
--- limit_relay_step (private): chooses the outbox records that fit into one step of the relay.
---
--- Arguments: _ids  the candidates.
--- Returns:   the lowest of those IDs, in order. The first record always fits.
--- Tables:    outbox_records (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.limit_relay_step(_ids bigint[])
-RETURNS bigint[]
-LANGUAGE plpgsql STABLE
-AS $$
-DECLARE
-  _max_partitions CONSTANT int := 256;  -- each takes an advisory lock
-BEGIN
-  IF cardinality(_ids) <= 1 THEN
-    RETURN _ids;
-  END IF;
-  RETURN ARRAY(
-    WITH numbered AS (
-      SELECT s.id, s.byte_count, row_number() OVER (PARTITION BY s.log_id, s.partition ORDER BY s.id) = 1 AS is_first
-        FROM outbox_records s
-       WHERE s.id = ANY (_ids)
-    ), measured AS (
-      SELECT n.id, sum(n.byte_count) OVER w - n.byte_count AS bytes_before, count(*) FILTER (WHERE n.is_first) OVER w AS partitions
-        FROM numbered n
-      WINDOW w AS (ORDER BY n.id)
-    )
-    SELECT m.id
-      FROM measured m
-     WHERE m.bytes_before < relay_step_bytes() AND m.partitions <= _max_partitions
-     ORDER BY m.id
-     LIMIT relay_step_records());
 END
 $$;
 
@@ -532,8 +469,60 @@ BEGIN
   WITH replaced AS (
     DELETE FROM outbox_progress p WHERE p.id = _position.id
   )
-  INSERT INTO outbox_progress (server_started_at, seen, position, backlog_since, holds)
-  VALUES (pg_postmaster_start_time(), _position.seen, _position.position, _position.backlog_since, _position.holds);
+  INSERT INTO outbox_progress (server_started_at, seen, backlogs, backlog_since, holds, last_id)
+  VALUES (pg_postmaster_start_time(), _position.seen, _position.backlogs, _position.backlog_since, _position.holds, _position.last_id);
+END
+$$;
+
+-- missed_record_time (private): when an outbox record was published that no step will find; NULL if there is none.
+--
+-- Tables:    outbox_records, skipped_outbox_records (read), and as oldest_snapshot_age().
+--
+-- Such a record has the ID of a transaction that has not ended yet, or of one that the relay has processed. The search for
+-- the latter ends at the oldest snapshot, because it would pass the rows that the snapshot keeps. It waits for the end of
+-- any backlog, whose records it could not tell apart.
+CREATE OR REPLACE FUNCTION pgcursus_internal.missed_record_time(_from pgcursus_internal.outbox_progress)
+RETURNS timestamptz
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _xmin   CONSTANT xid8 := pg_snapshot_xmin(_from.seen);
+  _before xid8;
+BEGIN
+  IF _from.backlog_since IS NOT NULL THEN
+    RETURN NULL;
+  END IF;
+  _before := (_xmin::text::bigint - greatest(oldest_snapshot_age() - age(_xmin::xid), 0))::text::xid8;
+  RETURN least(
+    (SELECT s.staged_at
+       FROM outbox_records s
+      WHERE s.xid >= pg_snapshot_xmax(pg_current_snapshot()) AND NOT s.is_held
+        AND s.xid IS DISTINCT FROM pg_current_xact_id_if_assigned()
+      ORDER BY s.xid
+      LIMIT 1),
+    (SELECT s.staged_at
+       FROM outbox_records s
+      WHERE s.xid < _before AND NOT s.is_held
+        AND NOT EXISTS (SELECT FROM skipped_outbox_records k
+                         WHERE (k.log_id, k.partition, k.id) = (s.log_id, s.partition, s.id)
+                        OFFSET 0)  -- one lookup for each record
+      ORDER BY s.xid
+      LIMIT 1));
+END
+$$;
+
+-- covered_snapshot (private): a snapshot such that the relay has processed all of a log's records that are visible in it.
+CREATE OR REPLACE FUNCTION pgcursus_internal.covered_snapshot(_from pgcursus_internal.outbox_progress, _log_id bigint)
+RETURNS pg_snapshot
+LANGUAGE plpgsql IMMUTABLE
+AS $$
+BEGIN
+  IF _from.backlog_since IS NULL THEN
+    RETURN _from.seen;
+  ELSIF _from.backlogs IS NULL OR EXISTS (SELECT FROM unnest(_from.backlogs) b WHERE b.log_id = _log_id) THEN
+    RETURN _from.backlog_since;
+  END IF;
+  RETURN _from.seen;
 END
 $$;
 
@@ -553,8 +542,8 @@ AS $$
    CROSS JOIN LATERAL (
       SELECT s.*
         FROM pgcursus_internal.outbox_records s
-       WHERE s.log_id = _log_id AND s.partition = _partition AND s.xid BETWEEN t.first_xid AND t.last_xid
-         AND s.partition >= 0  -- selects the index
+       WHERE s.log_id + 0 = _log_id AND s.partition = _partition AND s.xid BETWEEN t.first_xid AND t.last_xid
+         AND s.partition >= 0  -- with "+ 0", selects the index
       OFFSET 0) s
 $$;
 
@@ -567,10 +556,11 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.held_outbox_records(_hold pgcursus_
 RETURNS SETOF pgcursus_internal.outbox_records
 LANGUAGE sql STABLE
 AS $$
-  -- Only the index of held records has this order. With "=", the planner could take the primary key.
+  -- Only the index of held records has this order. With "partition =", the planner could take the primary key.
   SELECT s.*
     FROM pgcursus_internal.outbox_records s
-   WHERE s.is_held AND s.log_id = ANY (ARRAY[(_hold).log_id]) AND s.partition = (_hold).partition AND s.id >= (_hold).first_id
-   ORDER BY s.log_id, s.id
+   WHERE s.is_held AND s.log_id = (_hold).log_id
+     AND (s.partition, s.id) >= ((_hold).partition, (_hold).first_id) AND s.partition <= (_hold).partition
+   ORDER BY s.partition, s.id
    LIMIT _limit
 $$;

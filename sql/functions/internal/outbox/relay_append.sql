@@ -23,10 +23,10 @@
 
 -- append_outbox_records: deletes records from the outbox and appends them to the log.
 --
--- Arguments: _ids  the records' IDs, after claim_published_keys();
+-- Arguments: _rows  the ctids of the records, which the caller has locked and passed to claim_published_keys();
 --            _holds  NULL if the caller has locked their partitions. Otherwise records are marked as held if their
 --              partition is locked or among these, and the caller adds a hold for it.
--- Returns:   a relay_result per batch, in partition and offset order, and one for any duplicates. `more` is NULL.
+-- Returns:   a relay_result per partition, in their order, and one for any duplicates. `more` is NULL.
 -- Errors:    none.
 -- Tables:    outbox_records, and as append() and store_record_ids() (written),
 --            published_keys (read).
@@ -34,7 +34,7 @@
 -- Records with a used idempotency key are dropped, as are those of a truncated or deleted topic; the result counts
 -- both. Records that append() rejects for another reason are held. Building the batches is
 -- most of the work, so it happens before the partitions are locked.
-CREATE OR REPLACE FUNCTION pgcursus_internal.append_outbox_records(_ids bigint[], _holds pgcursus_internal.outbox_hold[] DEFAULT NULL)
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_outbox_records(_rows tid[], _holds pgcursus_internal.outbox_hold[] DEFAULT NULL)
 RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -42,54 +42,62 @@ DECLARE
   _batch      record;
   _result     append_result;
   _moved      relay_result;
-  _is_held    boolean := false;
-  _duplicates int := cardinality(_ids);
+  _duplicates int := cardinality(_rows);
   _wait_ms    int := 5;  -- total milliseconds to wait for locked partitions
 BEGIN
   FOR _batch IN
-    WITH taken AS (
-      DELETE FROM outbox_records s WHERE s.id = ANY (_ids) RETURNING s.*
+    -- Sorting the rows of DELETE ... RETURNING costs a sixth more for the whole step. So only their keys are sorted, and each
+    -- row is then read again. The statement does not see its own deletions.
+    WITH deleted AS (
+      DELETE FROM outbox_records s WHERE s.ctid = ANY (_rows)
+    ), ordered AS (
+      SELECT u.log_id, u.partition, u.id, u.ctid AS row_id,
+             (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id ROWS UNBOUNDED PRECEDING) - u.byte_count)
+             / sql_batch_bytes() AS batch
+        FROM outbox_records u
+       WHERE u.ctid = ANY (_rows)
+         AND (u.idempotency_key IS NULL
+              OR coalesce(u.delayed_id, u.id) = (SELECT k.record_id FROM published_keys k
+                                                  WHERE k.log_id = u.log_id AND k.idempotency_key = u.idempotency_key))
+       ORDER BY u.log_id, u.partition, batch, u.id
     )
-    -- The aggregates use the order of the subquery, which saves a sort for each.
-    SELECT t.log_id, t.partition, t.batch = 0 AS is_first, count(*)::int AS record_count,
+    -- The aggregates use that order, which saves a sort for each. Equal aggregates are computed once.
+    SELECT o.log_id, o.partition, o.batch = 0 AS is_first, cardinality(array_agg(o.id)) AS record_count,
            min(t.topic) AS topic, min(t.staged_at) AS staged_at,
            sum(record_size(t.key, t.payload, t.headers, t.event_type, t.metadata, t.event_id, t.payload_digest))::int AS byte_count,
-           array_agg(t.id) AS ids, array_agg(coalesce(t.delayed_id, t.id)) AS published_ids,
+           array_agg(o.id) AS ids, array_agg(coalesce(t.delayed_id, o.id)) AS published_ids,
            array_agg(t.byte_count) AS sizes, array_agg(t.payload) AS payloads,
-           CASE WHEN count(t.key) > 0 THEN array_agg(t.key) END AS keys,
-           CASE WHEN count(t.created_at) > 0 THEN array_agg(t.created_at) END AS timestamps,
-           CASE WHEN count(t.event_type) > 0 THEN array_agg(t.event_type) END AS event_types,
-           CASE WHEN count(t.metadata) > 0 THEN array_agg(t.metadata) END AS metadata,
-           CASE WHEN count(t.headers) > 0 THEN array_agg(t.headers) END AS headers,
-           CASE WHEN count(t.schema_version) > 0 THEN array_agg(t.schema_version) END AS schema_versions,
-           CASE WHEN count(t.aggregate_version) > 0 THEN array_agg(t.aggregate_version) END AS aggregate_versions,
-           CASE WHEN count(t.event_id) > 0 THEN array_agg(t.event_id) END AS event_ids,
-           CASE WHEN count(t.payload_digest) > 0 THEN array_agg(t.payload_digest) END AS payload_digests
-      FROM (SELECT u.*, (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id) - u.byte_count)
-                        / sql_batch_bytes() AS batch
-              FROM taken u
-             WHERE u.idempotency_key IS NULL
-                OR coalesce(u.delayed_id, u.id) = (SELECT k.record_id FROM published_keys k
-                                                    WHERE k.log_id = u.log_id AND k.idempotency_key = u.idempotency_key)
-             ORDER BY u.log_id, u.partition, batch, u.id) t
-     GROUP BY t.log_id, t.partition, t.batch
-     ORDER BY t.log_id, t.partition, t.batch
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.key)) > 0 THEN array_agg(t.key) END AS keys,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.created_at)) > 0 THEN array_agg(t.created_at) END AS timestamps,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.event_type)) > 0 THEN array_agg(t.event_type) END AS event_types,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.metadata)) > 0 THEN array_agg(t.metadata) END AS metadata,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.headers)) > 0 THEN array_agg(t.headers) END AS headers,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.schema_version)) > 0 THEN array_agg(t.schema_version) END AS schema_versions,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.aggregate_version)) > 0 THEN array_agg(t.aggregate_version) END AS aggregate_versions,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.event_id)) > 0 THEN array_agg(t.event_id) END AS event_ids,
+           CASE WHEN num_nonnulls(VARIADIC array_agg(t.payload_digest)) > 0 THEN array_agg(t.payload_digest) END AS payload_digests
+      FROM ordered o
+     CROSS JOIN LATERAL (SELECT s.* FROM outbox_records s WHERE s.ctid = o.row_id OFFSET 0) t  -- OFFSET prevents a hash join
+     GROUP BY o.log_id, o.partition, o.batch
+     ORDER BY o.log_id, o.partition, o.batch
   LOOP
     _duplicates := _duplicates - _batch.record_count;
-    _moved := relay_result_of(_log_id => _batch.log_id, _partition => _batch.partition, _topic => _batch.topic);
-    IF _batch.is_first AND _holds IS NOT NULL THEN
-      _is_held := false;
-      IF _holds <> '{}' THEN
-        _is_held := EXISTS (SELECT FROM unnest(_holds) h WHERE h.log_id = _batch.log_id AND h.partition = _batch.partition);
+    IF _batch.is_first THEN
+      IF _moved.log_id IS NOT NULL THEN
+        RETURN NEXT _moved;
       END IF;
-      WHILE NOT _is_held LOOP
+      _moved := relay_result_of(_log_id => _batch.log_id, _partition => _batch.partition, _topic => _batch.topic);
+      IF cardinality(_holds) > 0 THEN
+        _moved.is_held := EXISTS (SELECT FROM unnest(_holds) h WHERE h.log_id = _batch.log_id AND h.partition = _batch.partition);
+      END IF;
+      WHILE _holds IS NOT NULL AND NOT _moved.is_held LOOP
         EXIT WHEN pg_try_advisory_xact_lock(partition_lock_key(_batch.log_id, _batch.partition));
-        _is_held := _wait_ms <= 0;
+        _moved.is_held := _wait_ms <= 0;
         _wait_ms := _wait_ms - 1;
-        PERFORM pg_sleep(0.001) WHERE NOT _is_held;
+        PERFORM pg_sleep(0.001) WHERE NOT _moved.is_held;
       END LOOP;
     END IF;
-    IF NOT _is_held THEN
+    IF NOT _moved.is_held THEN
       _result := append(
         _batch.log_id, NULL, _batch.partition, _batch.record_count, _batch.byte_count, _payloads => _batch.payloads,
         _keys => _batch.keys, _timestamps => _batch.timestamps, _event_types => _batch.event_types,
@@ -98,16 +106,16 @@ BEGIN
         _headers => _batch.headers);
       IF _result.status = 'appended' THEN
         _moved.end_offset := _result.last_offset + 1;
-        _moved.record_count := _result.appended_count;
+        _moved.record_count := _moved.record_count + _result.appended_count;
         PERFORM store_record_ids(_batch.log_id, _batch.partition, _result.base_offset, _batch.published_ids);
       ELSIF _result.status = 'stale_topic' THEN  -- the log no longer belongs to a topic
-        _moved.dropped_count := _batch.record_count;
+        _moved.dropped_count := _moved.dropped_count + _batch.record_count;
       ELSE
         _moved.rejection := describe_rejection(_result);
-        _is_held := true;
+        _moved.is_held := true;
       END IF;
     END IF;
-    IF _is_held THEN
+    IF _moved.is_held THEN
       -- Put the records back, without their idempotency keys, which are now recorded as used.
       INSERT INTO outbox_records (xid, log_id, partition, is_held, topic, staged_at, id, byte_count, created_at, key,
                                   payload, event_type, metadata, headers, schema_version, aggregate_version, event_id,
@@ -116,10 +124,12 @@ BEGIN
         FROM unnest(_batch.ids, _batch.sizes, _batch.timestamps, _batch.keys, _batch.payloads, _batch.event_types,
                     _batch.metadata, _batch.headers, _batch.schema_versions, _batch.aggregate_versions, _batch.event_ids,
                     _batch.payload_digests, nullif(_batch.published_ids, _batch.ids)) r;
-      _moved.is_held := true;
+      _moved.first_held_id := least(_moved.first_held_id, _batch.ids[1]);
     END IF;
-    RETURN NEXT _moved;
   END LOOP;
+  IF _moved.log_id IS NOT NULL THEN
+    RETURN NEXT _moved;
+  END IF;
   IF _duplicates > 0 THEN
     RETURN NEXT relay_result_of(_duplicate_count => _duplicates);
   END IF;
@@ -160,14 +170,14 @@ BEGIN
                                             AND s.topic = (SELECT t.name FROM topic_definitions t WHERE t.log_id = _log_id))
                             ELSE true END);
   IF _ids <> '{}' THEN
-    PERFORM append_locked_outbox_records(_ids);
+    PERFORM append_locked_outbox_records(_log_id, _ids);
   END IF;
 END
 $$;
 
 -- append_locked_outbox_records: appends outbox records in an application's transaction, unless the relay is quicker.
 --
--- Arguments: _ids  the records. The caller has locked their partitions.
+-- Arguments: _log_id, _ids  the records. The caller has locked their partitions.
 -- Returns:   the number of records appended, which excludes those with a duplicate idempotency key.
 -- Errors:    as fail_append(); serialization_failure above READ COMMITTED if the relay has reached a record
 --            since the snapshot.
@@ -176,21 +186,22 @@ $$;
 -- A broker keeps the relay's advisory lock for its whole session, so row locks exclude it instead. If it reaches a
 -- record first, it finds the partition locked and replaces the row with a held one, which the waiting statement cannot
 -- see. Skipping that record would let later ones overtake it, so the loop repeats until every lock was granted.
-CREATE OR REPLACE FUNCTION pgcursus_internal.append_locked_outbox_records(_ids bigint[])
+CREATE OR REPLACE FUNCTION pgcursus_internal.append_locked_outbox_records(_log_id bigint, _ids bigint[])
 RETURNS bigint
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _count  bigint := 0::bigint;
+  _rows   tid[];
   _result relay_result;
 BEGIN
   LOOP
-    _ids := ARRAY(SELECT o.id FROM outbox_records o WHERE o.id = ANY (_ids) ORDER BY o.id);
-    EXIT WHEN cardinality(_ids) = (
-      SELECT count(*) FROM (SELECT FROM outbox_records o WHERE o.id = ANY (_ids) ORDER BY o.id FOR UPDATE) locked);
+    _rows := outbox_rows(_log_id, _ids);
+    EXIT WHEN cardinality(_rows) = (
+      SELECT count(*) FROM (SELECT FROM outbox_records o WHERE o.ctid = ANY (_rows) ORDER BY o.id FOR UPDATE) locked);
   END LOOP;
-  PERFORM claim_published_keys(_ids);
-  FOR _result IN SELECT * FROM append_outbox_records(_ids) LOOP
+  PERFORM claim_published_keys(_rows);
+  FOR _result IN SELECT * FROM append_outbox_records(_rows) LOOP
     IF _result.is_held THEN
       PERFORM fail_append(_result.log_id, _result.partition, _result.rejection);
     ELSIF _result.dropped_count > 0 THEN
@@ -211,7 +222,7 @@ RETURNS pgcursus_internal.relay_result
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT ROW(_log_id, _partition, _end_offset, _record_count, _is_held, _more, _topic,
-             _dropped_count, _duplicate_count, _rejection)::pgcursus_internal.relay_result
+             _dropped_count, _duplicate_count, _rejection, NULL)::pgcursus_internal.relay_result
 $$;
 
 -- sql_batch_bytes: the size at which records from SQL begin a new batch. A broker's batches have the same.
@@ -234,21 +245,31 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _first int := 1;
-  _run   bigint[];
-  _max   bigint;
+  _first   int := 1;
+  _run_max bigint;
+  _min     bigint;
+  _max     bigint;
+  _index   int;
 BEGIN
   FOR _last IN 1 .. cardinality(_ids) LOOP
-    _max := greatest(_max, _ids[_last]);
+    _run_max := greatest(_run_max, _ids[_last]);
     CONTINUE WHEN _ids[_last] >> 8 = _ids[_last + 1] >> 8;
-    _run := _ids[_first:_last];
-    WITH stored AS (
-      INSERT INTO record_ids VALUES (_log_id, _base_offset + _first - 1, _max, _partition, _run)
-    )
-    UPDATE job_outcomes o SET record_offset = _base_offset + _first - 2 + array_position(_run, o.job_id)
-     WHERE o.log_id = _log_id AND o.job_id BETWEEN _max & ~255 AND _max AND array_position(_run, o.job_id) IS NOT NULL;
+    INSERT INTO record_ids VALUES (_log_id, _base_offset + _first - 1, _run_max, _partition, _ids[_first:_last]);
+    _min := least(_min, _run_max & ~255);
+    _max := greatest(_max, _run_max);
     _first := _last + 1;
-    _max := NULL;
+    _run_max := NULL;
   END LOOP;
+  -- Such jobs are rare, so one probe usually saves a lookup for each ID.
+  PERFORM FROM job_outcomes o WHERE o.log_id = _log_id AND o.job_id BETWEEN _min AND _max LIMIT 1;
+  IF FOUND THEN
+    FOR _index IN
+      SELECT i.ordinality::int
+        FROM unnest(_ids) WITH ORDINALITY AS i (id)
+       WHERE EXISTS (SELECT FROM job_outcomes o WHERE o.log_id = _log_id AND o.job_id = i.id OFFSET 0)
+    LOOP
+      UPDATE job_outcomes o SET record_offset = _base_offset + _index - 1 WHERE o.log_id = _log_id AND o.job_id = _ids[_index];
+    END LOOP;
+  END IF;
 END
 $$;

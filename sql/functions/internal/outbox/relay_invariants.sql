@@ -29,21 +29,24 @@ BEGIN
     FROM outbox_records s
     LEFT JOIN skipped_outbox_records k USING (log_id, partition, id)
     LEFT JOIN unnest(_relay.holds) h ON h.log_id = s.log_id AND h.partition = s.partition
+    LEFT JOIN unnest(_relay.backlogs) b ON b.log_id = s.log_id
    CROSS JOIN LATERAL (SELECT s.is_held OR k.id IS NOT NULL AS is_set_aside) a
    CROSS JOIN LATERAL (VALUES
-      ('a record that the relay has seen is beyond its position', NOT a.is_set_aside,
-       NOT pg_visible_in_snapshot(s.xid, _relay.seen) OR s.id > _relay.position),
-      ('a record that the relay has seen belongs to its backlog', NOT a.is_set_aside,
+      ('a record that the relay has seen belongs to a backlog', NOT a.is_set_aside,
+       NOT pg_visible_in_snapshot(s.xid, _relay.seen) OR s.id >= b.first_id OR _relay.backlogs IS NULL),
+      ('a record of a backlog has committed since the backlogs began', NOT a.is_set_aside,
        NOT pg_visible_in_snapshot(s.xid, coalesce(_relay.backlog_since, _relay.seen))),
       ('a held or skipped record is covered by a hold', a.is_set_aside, h.first_id <= s.id)
     ) AS r (invariant, applies, holds)
    WHERE r.applies AND r.holds IS NOT TRUE;
 
   RETURN QUERY
-  SELECT 'a due time is at or above the floor, or is announced', d.object
+  SELECT 'a due time is at or above the floor, belongs to a backlog, or is announced', d.object
     FROM (SELECT format('delayed record %s of topic "%s"', r.id, r.topic), r.deliver_at
             FROM delayed_records r
+            LEFT JOIN unnest(_delivery.backlogs) b USING (log_id)
            WHERE (r.deliver_at, r.id) < (_delivery.floor_at, _delivery.floor_id)
+             AND ((r.deliver_at, r.id) >= (b.due_at, b.first_id)) IS NOT TRUE
            UNION ALL
           SELECT format('schedule "%s"', s.name), s.due_at FROM schedule_definitions s WHERE s.due_at < _delivery.floor_at
          ) AS d (object, due_at)

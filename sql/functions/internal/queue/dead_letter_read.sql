@@ -35,7 +35,8 @@ AS $$
            _letters.name, NULL, o.staged_at, o.created_at, o.key, o.payload, o.event_type, o.metadata, o.headers,
            o.schema_version, o.aggregate_version, o.event_id, o.payload_digest), o.id, NULL::bigint
     FROM pgcursus_internal.outbox_records o
-   WHERE o.id = ANY (_outbox_ids) AND (_event_type IS NULL OR o.event_type = _event_type)
+   WHERE o.ctid = ANY (pgcursus_internal.outbox_rows(_letters.log_id, _outbox_ids))
+     AND (_event_type IS NULL OR o.event_type = _event_type)
      AND pgcursus_internal.has_failed_in(o.headers, _group)
    UNION ALL
   SELECT pgcursus_internal.dead_job(

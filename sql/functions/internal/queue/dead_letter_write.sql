@@ -307,7 +307,7 @@ BEGIN
      AND (_topic.created_by IS NULL
           OR EXISTS (SELECT FROM topic_definitions s WHERE s.name = _source AND s.created_by = _topic.created_by))
      AND NOT EXISTS (SELECT FROM partition_states p WHERE p.log_id = _topic.log_id AND partition_end(p.log_id, p.partition) > 0)
-     AND NOT EXISTS (SELECT FROM outbox_records o WHERE o.log_id = _topic.log_id AND o.partition >= 0);
+     AND NOT EXISTS (SELECT FROM outbox_records o WHERE o.log_id = _topic.log_id);
 END
 $$;
 

@@ -153,10 +153,11 @@ BEGIN
       EXIT WHEN FOUND;
     ELSIF _job."offset" IS NULL THEN
       -- The relay cannot see this transaction's own records. Locking another row would stall it.
-      EXIT WHEN EXISTS (SELECT FROM outbox_records o WHERE o.id = _id AND o.xid = pg_current_xact_id() AND age(o.xmin) <= 0);
+      EXIT WHEN EXISTS (SELECT FROM outbox_records o
+                         WHERE o.log_id = _topic.log_id AND o.id = _id AND o.xid = pg_current_xact_id() AND age(o.xmin) <= 0);
       PERFORM lock_partition(_topic.log_id, _job.partition);
       _outbox_id := coalesce((SELECT o.id FROM outbox_records o WHERE o.delayed_id = _id),
-                             (SELECT o.id FROM outbox_records o WHERE o.id = _id));
+                             (SELECT o.id FROM outbox_records o WHERE o.log_id = _topic.log_id AND o.id = _id));
       IF _outbox_id IS NOT NULL THEN
         PERFORM flush_outbox(_topic.log_id, _job.partition, _outbox_id + 1);
         _is_locked := true;  -- they cannot see it yet

@@ -356,18 +356,13 @@ $$;
 -- Returns:   ids; examined_to  the _after with which to continue; NULL if nothing is left.
 -- Tables:    partition_states, outbox_records (read), and as unrelayed_records().
 --
--- No index has a topic's records by ID. If they are few, they are sorted. Otherwise the primary key is read, which also has
--- the records of other topics and, beside an old snapshot, relayed ones.
+-- If they are few, they are sorted. Otherwise the primary key is read, which beside an old snapshot also has relayed records.
 CREATE OR REPLACE FUNCTION pgcursus_internal.next_outbox_ids(
   _log_id bigint, _after bigint, _is_descending boolean, _count int, OUT ids bigint[], OUT examined_to bigint)
 LANGUAGE plpgsql STABLE
 AS $$
-#print_strict_params off
 DECLARE
-  _few      CONSTANT int := 2000;
-  _max_rows CONSTANT int := 20000;
-  _row      record;
-  _examined int := 0;
+  _few CONSTANT int := 2000;
 BEGIN
   ids := ARRAY(SELECT o.id FROM partition_states p, unrelayed_records(_log_id, p.partition) o WHERE p.log_id = _log_id LIMIT _few);
   IF cardinality(ids) < _few THEN
@@ -376,22 +371,12 @@ BEGIN
                   WHERE CASE WHEN _is_descending THEN u.id < _after ELSE u.id > _after END
                   ORDER BY CASE WHEN _is_descending THEN -u.id ELSE u.id END
                   LIMIT _count);
-    examined_to := ids[cardinality(ids)];
-    RETURN;
+  ELSIF _is_descending THEN
+    ids := ARRAY(SELECT o.id FROM outbox_records o WHERE o.log_id = _log_id AND o.id < _after ORDER BY o.id DESC LIMIT _count);
+  ELSE
+    ids := ARRAY(SELECT o.id FROM outbox_records o WHERE o.log_id = _log_id AND o.id > _after ORDER BY o.id LIMIT _count);
   END IF;
-  ids := '{}';
-  FOR _row IN
-    (SELECT o.id, o.log_id FROM outbox_records o WHERE NOT _is_descending AND o.id > _after ORDER BY o.id)
-     UNION ALL
-    (SELECT o.id, o.log_id FROM outbox_records o WHERE _is_descending AND o.id < _after ORDER BY o.id DESC)
-  LOOP
-    IF _row.log_id = _log_id THEN
-      ids := ids || _row.id;
-    END IF;
-    examined_to := _row.id;
-    _examined := _examined + 1;
-    EXIT WHEN cardinality(ids) = _count OR _examined = _max_rows;
-  END LOOP;
+  examined_to := ids[cardinality(ids)];
 END
 $$;
 
@@ -402,9 +387,6 @@ $$;
 --            _count, _max_bytes  as in scan_outbox().
 -- Returns:   as page_of_jobs() describes. The position is such a time and ID.
 -- Tables:    delayed_records, job_outcomes (read), and as unappended_jobs().
---
--- Any number of records can have one due time, and the topic's index does not order those. A step therefore takes either the
--- rest of one due time, from the index of all topics, or whole due times from the topic's index.
 CREATE OR REPLACE FUNCTION pgcursus_internal.scan_delayed(
   _group_id bigint, _log_id bigint, _state text, _due_us bigint, _after bigint, _count int, _max_bytes int)
 RETURNS TABLE (job pgcursus.job_details, major bigint, minor bigint)
@@ -417,32 +399,20 @@ DECLARE
   _until  CONSTANT timestamptz := CASE _state WHEN 'waiting' THEN statement_timestamp() ELSE 'infinity' END;
   _due_at timestamptz := timestamptz 'epoch' + _due_us / 1000000 * interval '1 second' + _due_us % 1000000 * interval '1 microsecond';
   _ids    bigint[];
-  _times  timestamptz[];
 BEGIN
-  IF _due_at BETWEEN _floor AND _until
-     AND EXISTS (SELECT FROM delayed_records d WHERE d.log_id = _log_id AND d.partition >= 0 AND d.deliver_at = _due_at) THEN
-    _ids := ARRAY(SELECT d.id
-                    FROM delayed_records d
-                   WHERE (d.deliver_at, d.id) > (_due_at, _after) AND d.deliver_at <= _due_at AND d.byte_count >= 0  -- selects the index
-                   ORDER BY d.deliver_at, d.id
-                   LIMIT _count);
-    _after := _ids[cardinality(_ids)];
+  IF (_due_at >= _floor) IS NOT TRUE THEN
+    _due_at := _floor;
+    _after := 0::bigint;
   END IF;
-  IF coalesce(_ids, '{}') = '{}' THEN
-    SELECT array_agg(r.id), array_agg(r.deliver_at), max(r.deliver_at), max(r.id)
-      INTO _ids, _times, _due_at, _after
-      FROM (SELECT d.id, d.deliver_at
-              FROM delayed_records d
-             WHERE d.log_id = _log_id AND d.partition >= 0  -- selects the index
-               AND d.deliver_at BETWEEN greatest(_due_at + interval '1 microsecond', _floor) AND _until
-             ORDER BY d.deliver_at
-             LIMIT _count) r;
-    IF _ids IS NULL THEN
-      RETURN;
-    ELSIF cardinality(_ids) = _count THEN  -- the last due time may have more records
-      _ids := _ids[:array_position(_times, _due_at) - 1];
-      _after := 0::bigint;
-    END IF;
+  SELECT array_agg(r.id), max(r.deliver_at) INTO _ids, _due_at
+    FROM (SELECT d.id, d.deliver_at
+            FROM delayed_records d
+           WHERE d.log_id = _log_id AND d.partition >= 0  -- selects the index
+             AND (d.deliver_at, d.id) > (_due_at, _after) AND d.deliver_at <= _until
+           ORDER BY d.deliver_at, d.id
+           LIMIT _count) r;
+  IF _ids IS NULL THEN
+    RETURN;
   END IF;
   RETURN QUERY
   SELECT u.job, (extract(epoch FROM u.deliver_at) * 1000000)::bigint, u.row_id
@@ -451,7 +421,7 @@ BEGIN
                       WHERE o.log_id = _log_id AND o.job_id = (u.job).id AND o.group_id = _group_id
                      OFFSET 0)  -- one lookup for each job
    ORDER BY u.deliver_at, u.row_id;
-  RETURN QUERY SELECT NULL::job_details, (extract(epoch FROM _due_at) * 1000000)::bigint, _after;
+  RETURN QUERY SELECT NULL::job_details, (extract(epoch FROM _due_at) * 1000000)::bigint, _ids[cardinality(_ids)];
 END
 $$;
 

@@ -197,7 +197,7 @@ AS $$
     FROM (SELECT o.id AS row_id, coalesce(o.delayed_id, o.id) AS id, NULL::timestamptz AS deliver_at, o.log_id, o.partition, o.key,
                  o.payload, o.created_at, o.staged_at, o.event_type, o.metadata, o.headers, o.schema_version, o.aggregate_version
             FROM pgcursus_internal.outbox_records o
-           WHERE o.id = ANY (_row_ids)
+           WHERE o.ctid = ANY (pgcursus_internal.outbox_rows(_log_id, _row_ids))
            UNION ALL
           SELECT d.id, d.id, d.deliver_at, d.log_id, d.partition, d.key, d.payload, d.created_at, d.staged_at, d.event_type,
                  d.metadata, d.headers, d.schema_version, d.aggregate_version

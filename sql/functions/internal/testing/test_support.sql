@@ -104,7 +104,7 @@ BEGIN
     PERFORM lock_log(_topic.log_id, _topic.partition_count);
     PERFORM truncate_topic(_topic.name, NULL);
     -- The relay would otherwise warn that it has dropped these.
-    DELETE FROM outbox_records o WHERE o.log_id = _topic.log_id AND o.partition >= 0;  -- selects the index
+    DELETE FROM outbox_records o WHERE o.log_id = _topic.log_id;
     LOOP
       EXIT WHEN (remove_delayed_records(_topic.log_id, 0)).removed = 0;
     END LOOP;

@@ -262,7 +262,7 @@ AS $$
 BEGIN
   PERFORM FROM batch_storage_guard;
   RETURN EXISTS (SELECT FROM partition_states p WHERE p.log_id = _log_id AND partition_end(p.log_id, p.partition) > p.log_start_offset)
-      OR EXISTS (SELECT FROM outbox_records o WHERE o.log_id = _log_id AND o.partition >= 0)
+      OR EXISTS (SELECT FROM outbox_records o WHERE o.log_id = _log_id)
       OR EXISTS (SELECT FROM delayed_records d WHERE d.log_id = _log_id AND d.partition >= 0);
 END
 $$;
