@@ -1,4 +1,5 @@
-"""An upgrade replaces the outbox triggers of 0.6.0, or stops without a change and names the table."""
+"""An upgrade replaces the outbox triggers of 0.6.0, or stops without a change and names the table. It keeps
+the records that wait in the outbox."""
 
 import subprocess
 import threading
@@ -151,3 +152,23 @@ def test_no_write_fails_or_is_lost_during_the_upgrade(old):
             writer.join()
     assert not any(outputs)
     assert sorted(int(key) for key, _ in sql(old, RECORDS.format("a"))) == list(range(1, len(outputs) + 1))
+
+
+def test_a_backlog_that_is_partly_relayed_arrives_once_and_in_order(old):
+    with SqlSession(old) as holder:
+        holder.run("BEGIN; SELECT pgcursus.publish_now('c', 0, 'first')")
+        sql(
+            old,
+            """SELECT pgcursus.publish('c', 1, 'held');
+               SELECT pgcursus.publish_batch('a', array_agg(n), array_agg(n)) FROM generate_series(1, 5000) n;
+               SELECT pgcursus.publish('b', n, n, deliver_at => now() + interval '1 day') FROM generate_series(1, 1500) n""",
+        )
+        sql(old, "SELECT count(*) FROM pgcursus_internal.relay_outbox_records()")
+        holder.run("COMMIT")
+    sql(old, "UPDATE pgcursus_internal.delayed_records SET deliver_at = now()")
+    assert sql(old, "SELECT record_count FROM pgcursus_internal.deliver_due_records()") == [["1000"]]
+    assert migrate(old).returncode == 0
+    assert sql(old, "SET search_path = pgcursus_internal; SELECT * FROM relay_violations()") == []
+    for topic, last in ("a", 5000), ("b", 1500):
+        assert sql(old, RECORDS.format(topic)) == [[str(n), str(n)] for n in range(1, last + 1)]
+    assert sql(old, RECORDS.format("c")) == [["0", "first"], ["1", "held"]]
