@@ -37,6 +37,26 @@ def publish_batch(site: Installation, size: int) -> Pair:
     return relayed_sql(site, size, f"SELECT pgcursus.publish_batch(%(topic)s, {ARRAYS})"), insert(site, orders(size))
 
 
+@row("publish_batch() to two topics and the relay", "SQL", sizes=(10_000,))
+def publish_to_two_topics(site: Installation, size: int) -> Pair:
+    """Each topic gets half of the records, in one transaction, so two backlogs take turns."""
+    records = orders(size)
+    topics = site.create_topic(), site.create_topic()
+    halves = arrays(records[: size // 2]), arrays(records[size // 2 :])
+    arrivals = [site.wait_for_records(topic, size // 2) for topic in topics]
+    both = " UNION ALL ".join(f"SELECT * FROM pgcursus.records('{topic}')" for topic in topics)
+
+    def send(n: int) -> None:
+        with site.application.transaction():
+            for topic, half in zip(topics, halves, strict=True):
+                site.execute(f"SELECT pgcursus.publish_batch(%(topic)s, {ARRAYS})", topic=topic, **half)
+
+    ours = site.through_broker(
+        send, outcome=site.contents(f"({both}) r"), finish=lambda calls: [wait(calls) for wait in arrivals]
+    )
+    return ours, insert(site, records)
+
+
 def table_of_due_times(site: Installation, size: int) -> Work:
     """Like the relay, it moves the records of a whole round at once."""
     waiting = site.create_table(f"{LOG_COLUMNS}, due_at timestamptz DEFAULT now(), UNIQUE (due_at, id)")
