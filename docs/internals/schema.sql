@@ -1170,6 +1170,7 @@ CREATE TABLE log_epoch_ends (
   end_offset bigint NOT NULL,
   CONSTRAINT log_epoch_ends_pkey PRIMARY KEY (log_id, partition, epoch, by_append)
 );
+CREATE INDEX log_epoch_ends_by_offset ON log_epoch_ends (log_id, partition, end_offset, epoch) WHERE end_offset > 0;
 
 -- One row that proves that nothing was lost in the current log epoch. PostgreSQL empties unlogged tables after
 -- crash recovery, promotion and point-in-time recovery, and a row restored from a dump has a different xmin or
@@ -2141,8 +2142,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_99 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_99)
+  version_101 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_101)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -3032,7 +3033,12 @@ CREATE TYPE append_request AS (
   -- Likewise: begin a transaction if none is open (KIP-890).
   may_begin boolean,
   -- Set by that function.
-  transaction_id bigint
+  transaction_id bigint,
+  run_number integer,
+  offset_delta integer,
+  run_bytes bigint,
+  run_timestamp bigint,
+  run_has_append_time boolean
 );
 
 -- The result of append(), whose header describes the fields. A named type saves PostgreSQL from deriving the
@@ -3049,6 +3055,20 @@ CREATE TYPE append_result AS (
   log_epoch integer,
   is_above_watermark boolean,
   reason text
+);
+
+-- The batches of one partition in a call of append_many(). They agree in the attributes up to min_insync.
+CREATE TYPE append_run AS (
+  log_id bigint,
+  revision bigint,
+  partition integer,
+  is_packed boolean,
+  require_isr boolean,
+  min_insync integer,
+  -- the offset_delta of its last batch
+  last_delta integer,
+  -- the index of each idempotent producer's first batch among the call's requests
+  first_batches integer[]
 );
 
 -- The response to a member of a classic group; see classic_group_join_member() and classic_group_sync_member().
@@ -3346,6 +3366,14 @@ CREATE TYPE kv_change AS (
   max_value_bytes integer
 );
 
+-- The last stored row of a partition, with the columns of partition_tail().
+CREATE TYPE last_batch AS (
+  end_offset bigint,
+  peak_timestamp bigint,
+  end_position bigint,
+  appended_at timestamp with time zone
+);
+
 -- A record, as read() and consume() return it and handlers of project() receive it.
 CREATE TYPE pgcursus.log_record AS (
   topic text,
@@ -3398,13 +3426,6 @@ CREATE TYPE pgcursus.offset_reset AS (
   -- The number of running jobs whose leases are revoked. Each is also replayed or skipped. 0 unless the group is a
   -- queue.
   running bigint
-);
-
--- The result of last_older_batch(), whose header describes the fields.
-CREATE TYPE older_batch AS (
-  end_offset bigint,
-  peak_timestamp bigint,
-  end_position bigint
 );
 
 -- A log with more outbox records than the relay has been able to take.
@@ -3659,6 +3680,17 @@ CREATE TYPE remote_block AS (
   sha256 bytea
 );
 
+-- Where append_many() stores a run.
+CREATE TYPE run_start AS (
+  -- these four as in partition_tail()
+  end_offset bigint,
+  end_position bigint,
+  peak_timestamp bigint,
+  log_start_offset bigint,
+  log_epoch integer,
+  is_above_watermark boolean
+);
+
 -- When a housekeeping task is due.
 CREATE TYPE scheduled_task AS (
   -- As in housekeeping_tasks().
@@ -3805,6 +3837,19 @@ CREATE TYPE unhandled_letters AS (
   name text,
   -- Offsets that the queue has neither redriven nor discarded.
   offsets int8multirange
+);
+
+-- The result of unpack_arrays(). The arrays are those of record_batches.
+CREATE TYPE unpacked_arrays AS (
+  payloads bytea[],
+  keys bytea[],
+  timestamps bigint[],
+  event_types text[],
+  schema_versions bigint[],
+  aggregate_versions bigint[],
+  metadata text[],
+  headers bytea[],
+  unsupported_codec smallint
 );
 
 -- An unsettled job; see the view jobs.

@@ -23,7 +23,7 @@ def add(topic, first=0, last=None):
 for name in ("shared", "other"):
     psql(create_topic(name, f"_partitions => {PARTITIONS}"))
 
-with long_timeouts("try_lock_partition"), Session() as first, Session() as second, Session() as client:
+with long_timeouts("lock_or_skip_partition"), Session() as first, Session() as second, Session() as client:
     first.run(AS_BROKER)
     second.run(AS_BROKER)
     client.run("BEGIN; SELECT publish_now('other', payload => 'held', partition => 0)")

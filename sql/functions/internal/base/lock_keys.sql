@@ -135,7 +135,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.task_lock_key(_name text)
 RETURNS int
 LANGUAGE sql IMMUTABLE
 RETURN CASE _name WHEN 'migration' THEN 1 WHEN 'housekeeping' THEN 2 WHEN 'sequences' THEN 3 WHEN 'relay' THEN 4
-                  WHEN 'relay_appending' THEN 5 WHEN 'schedules' THEN 6 WHEN 'transactional_id_limit' THEN 7
+                  WHEN 'schedules' THEN 6 WHEN 'transactional_id_limit' THEN 7
                   WHEN 'transactional_id_count' THEN 8  -- the first of eight
                   WHEN 'many_locks' THEN 16 END;
 

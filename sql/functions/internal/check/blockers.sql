@@ -295,7 +295,7 @@ AS $$
              CASE WHEN w.key = task_lock_key('migration') THEN 'schema migration'
                   WHEN w.key = task_lock_key('housekeeping') THEN 'housekeeping'
                   WHEN w.key = task_lock_key('sequences') THEN 'the repair of sequences'
-                  WHEN w.key IN (task_lock_key('relay'), task_lock_key('relay_appending')) THEN 'the outbox relay'
+                  WHEN w.key = task_lock_key('relay') THEN 'the outbox relay'
                   WHEN w.key = task_lock_key('schedules') THEN 'the schedules'
                   WHEN w.key = task_lock_key('many_locks') THEN 'changes to many partitions'
                   WHEN w.key BETWEEN task_lock_key('transactional_id_limit') AND task_lock_key('many_locks')

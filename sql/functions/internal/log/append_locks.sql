@@ -49,27 +49,26 @@ $$;
 
 -- try_lock_partition: locks a partition until the transaction ends, and waits only briefly for a broker or the relay.
 --
--- Arguments: _log_id, _partition.
+-- Arguments: _log_id, _partition; _since, _max_wait_ms  the wait ends so long after that time.
 -- Returns:   true if the lock was acquired.
 -- Errors:    none.
 -- Tables:    none.
 --
--- All waits of a transaction end at the same time, however many partitions are locked. Polling instead would leave the lock
--- unused between two turns, and could lose every turn to a broker that is in the lock's queue.
-CREATE OR REPLACE FUNCTION pgcursus_internal.try_lock_partition(_log_id bigint, _partition int)
+-- Callers pass the same _since for all partitions, which bounds the waits of a transaction. Polling instead would leave the
+-- lock unused between two turns, and could lose every turn to a broker that is in the lock's queue.
+CREATE OR REPLACE FUNCTION pgcursus_internal.try_lock_partition(_log_id bigint, _partition int, _since timestamptz, _max_wait_ms int)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _max_wait_ms CONSTANT int := 20;  -- a full step of the relay, or a few commits on a slow disk
-  _wait_ms     int;
-  _timeout     text;
+  _wait_ms int;
+  _timeout text;
 BEGIN
   IF pg_try_advisory_xact_lock(partition_lock_key(_log_id, _partition)) THEN
     RETURN true;
   END IF;
-  _wait_ms := least(_max_wait_ms - date_part('epoch', clock_timestamp() - now()) * 1000, _max_wait_ms)::int;
-  IF _wait_ms < 1 THEN
+  _wait_ms := greatest(least(_max_wait_ms - date_part('epoch', clock_timestamp() - _since) * 1000, _max_wait_ms), 0)::int;
+  IF _wait_ms = 0 THEN
     RETURN false;
   END IF;
   -- One expression, so that no cancellation can leave the session with this lock.
@@ -166,8 +165,9 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE STRICT
 AS $$
 DECLARE
-  _key     CONSTANT bigint := partition_lock_key(_log_id, _partition);
-  _skipped CONSTANT text := nullif(current_setting('pgcursus.busy_partition', true), '');
+  _max_wait_ms CONSTANT int := 20;  -- a full step of the relay, or a few commits on a slow disk
+  _key         CONSTANT bigint := partition_lock_key(_log_id, _partition);
+  _skipped     CONSTANT text := nullif(current_setting('pgcursus.busy_partition', true), '');
 BEGIN
   IF _skipped IS NULL AND current_setting('pgcursus.log_epoch', true) <> '' THEN  -- a broker; see check_log_epoch()
     RETURN pg_advisory_xact_lock(_key) IS NOT NULL;
@@ -176,7 +176,7 @@ BEGIN
                 THEN pg_advisory_xact_lock(_key) IS NOT NULL END;
   ELSIF _skipped = _key::text THEN
     RETURN false;
-  ELSIF try_lock_partition(_log_id, _partition) THEN
+  ELSIF try_lock_partition(_log_id, _partition, now(), _max_wait_ms) THEN
     RETURN true;
   END IF;
   PERFORM set_config('pgcursus.busy_partition', _key::text, true);

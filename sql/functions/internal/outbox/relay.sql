@@ -60,8 +60,8 @@
 -- Tables:    skipped_outbox_records (written), outbox_records (locked), and as choose_relay_step(),
 --            store_relay_position() and append_outbox_records().
 --
--- The step waits only about 5 ms for partition locks, and is bounded by records, bytes and partitions, so it delays appends
--- only briefly.
+-- The step waits only briefly for partition locks, and is bounded by records, bytes and partitions, so it delays
+-- appends little.
 CREATE OR REPLACE FUNCTION pgcursus_internal.relay_outbox_records()
 RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -142,8 +142,7 @@ BEGIN
     RETURN NEXT relay_result_of(_is_held => true, _more => _more);
   END IF;
 
-  PERFORM pg_advisory_xact_lock(lock_class('task'), task_lock_key('relay_appending')),  -- for spin_for_partition_lock()
-          set_config('pgcursus.outbox_snapshot', CASE WHEN _may_advance AND NOT _more THEN _step.seen::text ELSE '' END, false);
+  PERFORM set_config('pgcursus.outbox_snapshot', CASE WHEN _may_advance AND NOT _more THEN _step.seen::text ELSE '' END, false);
   FOR _result IN SELECT * FROM append_outbox_records(_locked, _from.holds) LOOP
     IF _result.is_held THEN
       _new_holds := _new_holds || ROW(_result.log_id, _result.partition, _result.first_held_id)::outbox_hold;
@@ -206,7 +205,6 @@ BEGIN
     END;
   END IF;
   IF NOT _is_held THEN
-    PERFORM pg_advisory_xact_lock(lock_class('task'), task_lock_key('relay_appending'));  -- for spin_for_partition_lock()
     WITH skipped AS (
       DELETE FROM skipped_outbox_records s
        WHERE s.log_id = _held.log_id AND s.partition = _held.partition AND s.id >= _held.first_id

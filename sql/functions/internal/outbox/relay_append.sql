@@ -6,8 +6,8 @@
 --   record exactly once, and the relay must not wait for the application.
 --
 -- Design
---   append_outbox_records() deletes the rows, builds batches from them, and calls append(). For the relay it only tries each
---   partition's lock, and puts the rows back as held if that fails (outbox/relay.sql).
+--   append_outbox_records() deletes the rows, builds batches from them, and calls append(). For the relay it waits only
+--   briefly for a partition's lock, and puts the rows back as held if that fails (outbox/relay.sql).
 --
 --   Before a direct append, flush_outbox() locks the partition and moves all of the partition's visible records first. The row
 --   locks of outbox_records decide whether the application or the relay moves a record.
@@ -39,11 +39,12 @@ RETURNS SETOF pgcursus_internal.relay_result
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _batch      record;
-  _result     append_result;
-  _moved      relay_result;
-  _duplicates int := cardinality(_rows);
-  _wait_ms    int := 5;  -- total milliseconds to wait for locked partitions
+  _max_wait_ms CONSTANT int := 20;  -- for brokers, from the first lock on; as long as they wait for the relay
+  _locked_at   timestamptz;
+  _batch       record;
+  _result      append_result;
+  _moved       relay_result;
+  _duplicates  int := cardinality(_rows);
 BEGIN
   FOR _batch IN
     -- Sorting the rows of DELETE ... RETURNING costs a sixth more for the whole step. So only their keys are sorted, and each
@@ -90,12 +91,10 @@ BEGIN
       IF cardinality(_holds) > 0 THEN
         _moved.is_held := EXISTS (SELECT FROM unnest(_holds) h WHERE h.log_id = _batch.log_id AND h.partition = _batch.partition);
       END IF;
-      WHILE _holds IS NOT NULL AND NOT _moved.is_held LOOP
-        EXIT WHEN pg_try_advisory_xact_lock(partition_lock_key(_batch.log_id, _batch.partition));
-        _moved.is_held := _wait_ms <= 0;
-        _wait_ms := _wait_ms - 1;
-        PERFORM pg_sleep(0.001) WHERE NOT _moved.is_held;
-      END LOOP;
+      IF _holds IS NOT NULL AND NOT _moved.is_held THEN
+        _locked_at := coalesce(_locked_at, clock_timestamp());
+        _moved.is_held := NOT try_lock_partition(_batch.log_id, _batch.partition, _locked_at, _max_wait_ms);
+      END IF;
     END IF;
     IF NOT _moved.is_held THEN
       _result := append(
