@@ -405,6 +405,11 @@ CREATE TABLE cluster_settings (
   enforces_quotas boolean NOT NULL DEFAULT true,
   -- Key of ticket_for() and signed_setting(). It changes with every restore, and whenever salt_secret is assigned.
   signing_secret uuid GENERATED ALWAYS AS (random_secret(salt_secret)) STORED,
+  -- The brokers' message_max_bytes, for records from SQL if the topic has no max.message.bytes. NULL or -1: no
+  -- limit.
+  max_batch_bytes integer,
+  -- Likewise, the brokers' min_insync_replicas.
+  min_in_sync_replicas integer NOT NULL DEFAULT 1,
   CONSTRAINT cluster_settings_pkey PRIMARY KEY (is_only),
   CONSTRAINT cluster_settings_is_only_check CHECK (is_only)
 );
@@ -2142,8 +2147,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_101 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_101)
+  version_102 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_102)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -2640,10 +2645,6 @@ CREATE TABLE topic_defaults (
   replication_factor integer NOT NULL DEFAULT 3,
   -- log_cleanup_policy.
   cleanup_policy text NOT NULL DEFAULT 'delete'::text,
-  -- message_max_bytes. NULL or -1: unset.
-  max_batch_bytes integer,
-  -- min_insync_replicas.
-  min_in_sync_replicas integer NOT NULL DEFAULT 1,
   CONSTRAINT topic_defaults_pkey PRIMARY KEY (id),
   CONSTRAINT topic_defaults_id_check CHECK (id)
 );

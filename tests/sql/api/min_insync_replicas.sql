@@ -10,7 +10,7 @@ SELECT create_topic('t', 1) \g /dev/null
 CREATE TABLE public.orders (id int PRIMARY KEY);
 SELECT outbox('public.orders', 't'), publish('t', payload => 'job'), schedule('minutely', 't', '* * * * *', payload => 'run'::text),
        publish('t', payload => 'delayed', deliver_at => now() + '1 hour') \g /dev/null
-UPDATE topic_defaults SET min_in_sync_replicas = 2;
+UPDATE cluster_settings SET min_in_sync_replicas = 2;
 
 SELECT throws_ok(statement, '53000', 'not enough in-sync replicas for topic "t": 1 in sync, 2 required', statement)
   FROM unnest(ARRAY[$$INSERT INTO public.orders VALUES (1)$$, $$SELECT publish('t', payload => 'x')$$,

@@ -62,11 +62,11 @@ SELECT is(pg_temp.outcomes_after(c.change), array_fill(c.state, '{3}'), c.name)
     ('an_entry_for_another_topic_allows', $$SELECT pgcursus.add_acl_entry('topic', 'other', 'User:role:other', 'write')$$, '00000'),
     ('required_acls_deny', 'UPDATE cluster_settings SET requires_acls = true, requires_authentication = true', '42501'),
     ('an_import_denies', 'UPDATE topic_definitions SET is_importing = true', '55000'),
-    ('the_default_size_applies', 'UPDATE topic_defaults SET max_batch_bytes = 3', '22023'),
+    ('the_default_size_applies', 'UPDATE cluster_settings SET max_batch_bytes = 3', '22023'),
     ('the_default_size_applies_with_a_ticket',
-     $$UPDATE topic_defaults SET max_batch_bytes = 3; UPDATE topic_definitions SET auth_policy = 'deny_read'$$, '22023'),
+     $$UPDATE cluster_settings SET max_batch_bytes = 3; UPDATE topic_definitions SET auth_policy = 'deny_read'$$, '22023'),
     ('the_own_size_overrides_the_default',
-     $$UPDATE topic_defaults SET max_batch_bytes = 3; UPDATE topic_definitions SET configs = '{"max.message.bytes": 99}'$$, '00000'),
+     $$UPDATE cluster_settings SET max_batch_bytes = 3; UPDATE topic_definitions SET configs = '{"max.message.bytes": 99}'$$, '00000'),
     ('a_restore_that_begins_is_noticed', 'TRUNCATE zz_last_table', '55000')
   ) AS c (name, change, state);
 SELECT is(pg_temp.outcomes(), '{00000,00000,00000}', 'the_end_of_a_restore_is_noticed');

@@ -11,12 +11,12 @@
 --   entries_allow() decides. Otherwise policy_allows() applies the topic's auth_policy. authorize() raises the denial
 --   as an error, and is_authorized() filters the public views.
 --
---   open_topic() and the fast paths of take(), acknowledge() and decode_payload() inline open_to_all(), and skip the authorizer
---   if it returns a row. require_acls() and waive_acls_as() set whether a resource without entries is closed. See
+--   open_topic() and the fast paths of take(), acknowledge() and decode_payload() skip the authorizer if is_open_to_all() is
+--   true. require_acls() and waive_acls_as() set whether a resource without entries is closed. See
 --   docs/operations/security.md#acls.
 --
 -- Invariants
---   * open_to_all() returns a row only if find_denial() would allow every caller. A new reason for denial must be added
+--   * is_open_to_all() is true only if find_denial() would allow every caller. A new reason for denial must be added
 --     to both.
 --   * Every role of the caller must be allowed (find_denial()), and a matching deny entry overrides all allow entries
 --     (entries_allow()).
@@ -195,8 +195,21 @@ LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT s.signing_secret
     FROM cluster_settings s
-   WHERE is_restore_complete() AND is_unrestricted(_topic, _auth_policy) AND NOT s.requires_acls
-     AND NOT (EXISTS (SELECT FROM acl_entries) AND (_uses_group OR has_acl_entries(_topic)))
+   WHERE is_open_to_all(_topic, _auth_policy, _uses_group, s.requires_acls, _has_entries => EXISTS (SELECT FROM acl_entries))
+$$;
+
+-- is_open_to_all: the condition of open_to_all(), given cluster_settings.requires_acls and whether there is any ACL entry.
+--
+-- Tables:    as is_restore_complete() and has_acl_entries().
+--
+-- _has_entries occurs once, so that the function can be inlined with a subquery for it.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_open_to_all(
+  _topic text, _auth_policy text, _uses_group boolean, _requires_acls boolean, _has_entries boolean)
+RETURNS boolean
+LANGUAGE sql VOLATILE
+AS $$
+  SELECT is_restore_complete() AND is_unrestricted(_topic, _auth_policy) AND NOT _requires_acls
+     AND NOT (_has_entries AND (_uses_group OR has_acl_entries(_topic)))
 $$;
 
 -- has_acl_entries: tests whether any ACL entry matches a topic. If so, its auth_policy does not apply.

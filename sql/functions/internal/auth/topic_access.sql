@@ -38,9 +38,9 @@ END
 $$;
 
 -- writable_topic: returns the definition of a topic to which a caller may write.
--- Returns:   the definition, with the limits of record_limits().
+-- Returns:   the definition, with the limits of write_settings().
 -- Errors:    as authorized_topic(); object_not_in_prerequisite_state with the message of append_rejection().
--- Tables:    topic_definitions, topic_defaults (read).
+-- Tables:    topic_definitions (read), and as write_settings().
 CREATE OR REPLACE FUNCTION pgcursus_internal.writable_topic(_caller pgcursus_internal.sql_caller, _topic text, _partition int)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
@@ -53,30 +53,33 @@ BEGIN
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = append_rejection(_found);
   END IF;
   SELECT l.max_batch_bytes, l.min_in_sync_replicas INTO _found.max_batch_bytes, _found.min_in_sync_replicas
-    FROM record_limits(_found.max_batch_bytes, _found.min_in_sync_replicas) l;
+    FROM write_settings(_found.max_batch_bytes, _found.min_in_sync_replicas) l;
   RETURN _found;
 END
 $$;
 
 -- open_topic: the result of writable_topic() if that is the same for every caller, without the cost of a ticket.
 -- Returns:   NULL if the request is invalid, or the authorizer has to decide.
--- Tables:    topic_definitions, topic_defaults (read), and as open_to_all().
--- A join of these tables costs more to start than the two queries, and t.* more than the whole row.
+-- Tables:    topic_definitions (read), and as write_settings() and is_open_to_all().
+-- A join costs more to start than the two queries, t.* more than the whole row, and a condition more in a query than outside.
 CREATE OR REPLACE FUNCTION pgcursus_internal.open_topic(_topic text, _partition int)
 RETURNS pgcursus_internal.topic_definitions
 LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
 DECLARE
-  _found topic_definitions := (SELECT t FROM topic_definitions t WHERE t.name = _topic);
+  _found         topic_definitions := (SELECT t FROM topic_definitions t WHERE t.name = _topic);
+  _requires_acls boolean;
+  _has_entries   boolean;
 BEGIN
-  SELECT l.max_batch_bytes, l.min_in_sync_replicas INTO _found.max_batch_bytes, _found.min_in_sync_replicas
-    FROM record_limits(_found.max_batch_bytes, _found.min_in_sync_replicas) l
-   WHERE EXISTS (SELECT FROM open_to_all(_topic, _found.auth_policy, false));
-  IF NOT FOUND OR append_rejection(_found) IS NOT NULL OR _partition NOT BETWEEN 0 AND _found.partition_count - 1 THEN
-    RETURN NULL;
+  SELECT s.max_batch_bytes, s.min_in_sync_replicas, s.requires_acls, EXISTS (SELECT FROM acl_entries)
+    INTO _found.max_batch_bytes, _found.min_in_sync_replicas, _requires_acls, _has_entries
+    FROM write_settings(_found.max_batch_bytes, _found.min_in_sync_replicas) s;
+  IF is_open_to_all(_topic, _found.auth_policy, false, _requires_acls, _has_entries) AND append_rejection(_found) IS NULL
+     AND (_partition BETWEEN 0 AND _found.partition_count - 1) IS NOT FALSE THEN
+    RETURN _found;
   END IF;
-  RETURN _found;
+  RETURN NULL;
 END
 $$;
 
@@ -239,12 +242,13 @@ BEGIN
 END
 $$;
 
--- record_limits (private): max.message.bytes and min.insync.replicas for records from SQL: a topic's own, or else the brokers'.
--- Tables:    topic_defaults (read).
-CREATE OR REPLACE FUNCTION pgcursus_internal.record_limits(_max_batch_bytes int, _min_in_sync_replicas int)
-RETURNS TABLE (max_batch_bytes int, min_in_sync_replicas int)
+-- write_settings (private): the settings for a write from SQL. The limits are the topic's own, or else those of the brokers.
+-- Tables:    cluster_settings (read).
+CREATE OR REPLACE FUNCTION pgcursus_internal.write_settings(_max_batch_bytes int, _min_in_sync_replicas int)
+RETURNS TABLE (max_batch_bytes int, min_in_sync_replicas int, requires_acls boolean)
 LANGUAGE sql STABLE ROWS 1
 AS $$
-  SELECT coalesce(_max_batch_bytes, nullif(d.max_batch_bytes, -1)), coalesce(_min_in_sync_replicas, d.min_in_sync_replicas)
-    FROM pgcursus_internal.topic_defaults d
+  SELECT coalesce(_max_batch_bytes, nullif(s.max_batch_bytes, -1)), coalesce(_min_in_sync_replicas, s.min_in_sync_replicas),
+         s.requires_acls
+    FROM pgcursus_internal.cluster_settings s
 $$;

@@ -98,7 +98,7 @@ BEGIN
         -- Check too_few_replicas (error): A topic rejects writes, because its `min.insync.replicas` is not met.
         SELECT 'too_few_replicas', 'error', format('Writes are rejected: %s.', describe_missing_copies(t.name, m.minimum)),
                missing_copies_hint()
-          FROM topic_definitions t, topic_defaults d, coalesce(t.min_in_sync_replicas, d.min_in_sync_replicas) AS m (minimum)
+          FROM topic_definitions t, cluster_settings d, coalesce(t.min_in_sync_replicas, d.min_in_sync_replicas) AS m (minimum)
          WHERE m.minimum > (SELECT durable_copies())
          ORDER BY t.name
          LIMIT 10;

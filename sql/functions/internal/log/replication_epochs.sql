@@ -81,8 +81,9 @@ RETURNS boolean
 LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
-  RETURN NOT EXISTS (SELECT FROM pgcursus_internal.log_epoch_marker m
-                      WHERE m.table_oid = m.tableoid AND m.written_by = m.xmin AND m.server_started_at = pg_postmaster_start_time());
+  PERFORM FROM pgcursus_internal.log_epoch_marker m
+    WHERE m.table_oid = m.tableoid AND m.written_by = m.xmin AND m.server_started_at = pg_postmaster_start_time();
+  RETURN NOT FOUND;
 END
 $$;
 

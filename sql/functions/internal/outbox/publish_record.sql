@@ -102,12 +102,12 @@ RETURNS bytea
 LANGUAGE plpgsql STABLE
 AS $$
 DECLARE
-  _row pg_catalog.jsonb;
+  _type CONSTANT pg_catalog.oid := pg_catalog.pg_typeof(_value)::pg_catalog.oid;  -- built-in types have fixed OIDs
+  _row  pg_catalog.jsonb;
 BEGIN
-  IF pg_catalog.pg_typeof(_value) OPERATOR(pg_catalog.=) ANY (ARRAY[
-       pg_catalog.pg_typeof(NULL::int), pg_catalog.pg_typeof(NULL::bigint), pg_catalog.pg_typeof(NULL::pg_catalog.uuid)]) THEN
-    RETURN pg_catalog.convert_to(_value::pg_catalog.text, 'UTF8');  -- as in bytes_of_each()
-  ELSIF pg_catalog.pg_typeof(_value) OPERATOR(pg_catalog.=) pg_catalog.pg_typeof(NULL::pg_catalog.record) THEN
+  IF _type OPERATOR(pg_catalog.=) ANY ('{20, 23, 2950}'::pg_catalog.oid[]) THEN  -- bigint, int and uuid, as in bytes_of_each()
+    RETURN pg_catalog.convert_to(_value::pg_catalog.text, 'UTF8');
+  ELSIF _type OPERATOR(pg_catalog.=) 2249::pg_catalog.oid THEN  -- record
     _row := pg_catalog.convert_from(pgcursus_internal.bytes_of(_value), 'UTF8')::pg_catalog.jsonb;
     IF _row OPERATOR(pg_catalog.?) 'f1' THEN
       RETURN pgcursus_internal.bytes_of(pg_catalog.jsonb_path_query_array(_row, 'strict $.*'));

@@ -361,8 +361,8 @@ $$;
 
 -- store_topic_defaults: records a starting broker's defaults for topics, so that the SQL API uses them too.
 --
--- Arguments: _defaults  an object with the columns of topic_defaults.
--- Tables:    topic_defaults (written).
+-- Arguments: _defaults  an object with the columns of topic_defaults, max_batch_bytes and min_in_sync_replicas.
+-- Tables:    topic_defaults, cluster_settings (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.store_topic_defaults(_defaults jsonb)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
@@ -372,11 +372,13 @@ SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bit
 AS $$
 BEGIN
   UPDATE topic_defaults d
-     SET (partitions, replication_factor, cleanup_policy, max_batch_bytes, min_in_sync_replicas) =
-         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes, n.min_in_sync_replicas)
+     SET (partitions, replication_factor, cleanup_policy) = (n.partitions, n.replication_factor, n.cleanup_policy)
     FROM jsonb_populate_record(NULL::topic_defaults, _defaults) n
-   WHERE (d.partitions, d.replication_factor, d.cleanup_policy, d.max_batch_bytes, d.min_in_sync_replicas) IS DISTINCT FROM
-         (n.partitions, n.replication_factor, n.cleanup_policy, n.max_batch_bytes, n.min_in_sync_replicas);
+   WHERE (d.partitions, d.replication_factor, d.cleanup_policy) IS DISTINCT FROM (n.partitions, n.replication_factor, n.cleanup_policy);
+  UPDATE cluster_settings s
+     SET (max_batch_bytes, min_in_sync_replicas) = (n.max_batch_bytes, n.min_in_sync_replicas)
+    FROM jsonb_populate_record(NULL::cluster_settings, _defaults) n
+   WHERE (s.max_batch_bytes, s.min_in_sync_replicas) IS DISTINCT FROM (n.max_batch_bytes, n.min_in_sync_replicas);
 END
 $$;
 
