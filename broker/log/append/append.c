@@ -283,7 +283,9 @@ static bool awaits_clients(struct append_connection *conn) {
  * Under light load, latency matters more. A slow round trip to the standbys is never added. */
 static bool may_wait_for_peer(const struct append_connection *conn) {
   const struct append *append = conn->append;
-  if (is_quick(conn)) return append->pending >= SHARED_ITEMS_IF_QUICK;
+  if (is_quick(conn)) {
+    return append->pending >= SHARED_ITEMS_IF_QUICK || gather_is_worthwhile(&append->gather);
+  }
   return append->pending >= SHARED_ITEMS && !conn->waits_for_replicas;
 }
 

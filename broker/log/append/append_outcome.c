@@ -102,6 +102,12 @@ static void publish_row(struct append_connection *conn, const struct append_row 
   if (row->status != APPEND_APPENDED || row->appended_count == 0) return;
   metric_add(append->records_total, row->appended_count);
   metric_add(append->bytes_total, (double)row->columns->byte_count);
+  if (conn->is_shared) {
+    const struct gather_end end = {.log_id = item->log_id,
+                                   .partition = item->partition,
+                                   .end_offset = row->base_offset + row->appended_count};
+    gather_note_append(&append->gather, end, row->base_offset);
+  }
   if (row->is_above_watermark) { /* not cached, because consumers may not read them yet */
     watermarks_advance(append->options.watermarks, item->log_id, item->partition);
     return;

@@ -9,6 +9,7 @@ struct load {
   unsigned clients;
   int64_t pause_us, period_us;
   bool is_random, is_synchronized;
+  unsigned foreign_records; /* that another broker appends between two commits */
 };
 
 struct outcome {
@@ -33,6 +34,10 @@ static struct outcome simulate(struct load load, bool may_wait) {
   for (int64_t now_us = 0; now_us < 2000000; now_us += STEP_US) {
     if (in_flight > 0 && now_us >= commits_at) {
       gather_note_commit(&gather, queued + in_flight, TRANSACTION_US, now_us);
+      int64_t base_offset = items + commits * load.foreign_records;
+      gather_note_append(&gather,
+                         (struct gather_end){.log_id = 1, .end_offset = base_offset + in_flight},
+                         base_offset);
       for (unsigned i = 1; load.pause_us && i <= in_flight; i++) {
         sends_at[next_answered++ % load.clients] = now_us + load.pause_us + i * RESPONSE_US;
       }
@@ -68,6 +73,16 @@ static void clients_that_return_at_once_share_one_commit(void **state) {
   }
 }
 
+static void few_clients_share_one_commit_if_their_partition_has_another_writer(void **state) {
+  (void)state;
+  for (unsigned clients = 2; clients < 6; clients++) {
+    struct load load = {.clients = clients, .pause_us = 50};
+    assert_true(simulate(load, true).items_per_commit < 0.55 * clients);
+    load.foreign_records = 1;
+    assert_true(simulate(load, true).items_per_commit > 0.97 * clients);
+  }
+}
+
 static void few_clients_and_slow_ones_are_not_delayed(void **state) {
   (void)state;
   for (unsigned clients = 1; clients < 6; clients++) {
@@ -82,6 +97,7 @@ static void clients_with_a_fixed_rate_are_not_delayed(void **state) {
   (void)state;
   for (int64_t period_us = 900; period_us < 12000; period_us += period_us / 8) {
     assert_not_delayed((struct load){.clients = 12, .period_us = period_us});
+    assert_not_delayed((struct load){.clients = 12, .period_us = period_us, .foreign_records = 1});
     assert_not_delayed((struct load){.clients = 12, .period_us = period_us, .is_random = true});
     assert_not_delayed(
         (struct load){.clients = 12, .period_us = period_us, .is_synchronized = true});
@@ -104,6 +120,7 @@ static void a_wait_ends_with_its_window(void **state) {
 int main(void) {
   const struct CMUnitTest tests[] = {
       cmocka_unit_test(clients_that_return_at_once_share_one_commit),
+      cmocka_unit_test(few_clients_share_one_commit_if_their_partition_has_another_writer),
       cmocka_unit_test(few_clients_and_slow_ones_are_not_delayed),
       cmocka_unit_test(clients_with_a_fixed_rate_are_not_delayed),
       cmocka_unit_test(a_wait_ends_with_its_window),
