@@ -78,10 +78,8 @@ with Session() as first, Session() as second, Session() as observer:
     first.run(append("t", "b", log=log))
     ok("lock timeout" in second.run("SELECT delete_topic('t', false)"), "deletion_times_out_waiting_for_a_partition")
     equal(
-        observer.run(
-            f"SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid IN ({first.pid}, {second.pid})"
-        ),
-        "1",
+        observer.run(f"SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = {second.pid}"),
+        "0",
         "a_deletion_that_timed_out_holds_no_lock",
     )
     first.run("COMMIT")
