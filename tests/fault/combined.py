@@ -74,6 +74,7 @@ REQUIRED_COVERAGE = [
     "jobs retried",
     "jobs redriven",
     "reads served by standbys",
+    "bursts published",
     *storage.REQUIRED_COVERAGE,
     *combined_shared.REQUIRED_COVERAGE,
     *combined_jobs.REQUIRED_COVERAGE,

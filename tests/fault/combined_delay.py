@@ -64,6 +64,34 @@ class SqlDelayer(Sql, Delaying):
         )[0][0]
 
 
+class SqlBurster(Sql, Producer):
+    """Publishes more than one step of the relay or of delayed delivery takes, which then has a backlog."""
+
+    pause, is_steady = 5, False
+    RECORDS = 2100
+
+    def step(self):
+        deliver_at = int((time.time() + 0.5) * 1000) if self.random.random() < 0.5 else None
+        partition = self.random.choice(self.partitions)
+        writes, payloads = zip(*(self.new_write(partition, b"%d" % (deliver_at or 0)) for _ in range(self.RECORDS)))
+        outcome = None
+        try:
+            self.execute(
+                """SELECT pgcursus.publish_many(%s, NULL::text[], %s::bytea[], %s::int,
+                                                deliver_at => array_fill(to_timestamp(%s::bigint / 1000.0), ARRAY[%s::int]))""",
+                DELAYED,
+                list(payloads),
+                partition[1],
+                deliver_at,
+                self.RECORDS,
+            )
+            outcome = "OK"
+            self.round.coverage["bursts published"] += 1
+        finally:
+            for write in writes:
+                self.record(write, outcome, deliver_at=deliver_at)
+
+
 def append_times(session):
     """value -> Unix milliseconds at which it entered the log, rounded up."""
     query = (
@@ -78,6 +106,7 @@ def producers(round):
         SrwvDelayer(round, "srwv-delayed", DELAYED),
         Crs2Delayer(round, "crs2-delayed", DELAYED),
         SqlDelayer(round, "publish-delayed", DELAYED),
+        SqlBurster(round, "publish-bursts", DELAYED),
     ]
 
 
