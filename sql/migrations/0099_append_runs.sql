@@ -35,5 +35,4 @@ ALTER TYPE pgcursus_internal.last_batch ADD ATTRIBUTE appended_at timestamptz;
 COMMENT ON TYPE pgcursus_internal.last_batch IS 'The last stored row of a partition, with the columns of partition_tail().';
 
 DROP FUNCTION IF EXISTS pgcursus_internal.append_many, pgcursus_internal.append_in_transactions,
-  pgcursus_internal.spin_for_partition_lock, pgcursus_internal.append_record, pgcursus_internal.is_publishable,
-  pgcursus_internal.admit_events;
+  pgcursus_internal.spin_for_partition_lock, pgcursus_internal.append_record, pgcursus_internal.admit_events;

@@ -8,7 +8,7 @@
 -- Design
 --   readable_topic() and writable_topic() call authorized_topic(), which returns the definition or raises the error.
 --   open_topic() serves the frequent writes without a ticket, if the topic is open to every writer.
---   append_rejection() tells whether a topic accepts records at all.
+--   append_rejection() and is_publishable() tell whether a topic accepts records at all.
 --
 --   A topic becomes a dead-letter topic when a queue first uses it as one, and then has the name of its source in the column
 --   dead_letters_of. Its own name means nothing, because applications call their topics NAME.dlq too. source_policy(),
@@ -58,7 +58,7 @@ BEGIN
 END
 $$;
 
--- open_topic: the result of writable_topic() if that is the same for every caller, without the cost of a ticket.
+-- open_topic: the result of publishable_topic() if that is the same for every caller, without the cost of a ticket.
 -- Returns:   NULL if the request is invalid, or the authorizer has to decide.
 -- Tables:    topic_definitions (read), and as write_settings() and is_open_to_all().
 -- A join costs more to start than the two queries, t.* more than the whole row, and a condition more in a query than outside.
@@ -75,7 +75,7 @@ BEGIN
   SELECT s.max_batch_bytes, s.min_in_sync_replicas, s.requires_acls, EXISTS (SELECT FROM acl_entries)
     INTO _found.max_batch_bytes, _found.min_in_sync_replicas, _requires_acls, _has_entries
     FROM write_settings(_found.max_batch_bytes, _found.min_in_sync_replicas) s;
-  IF is_open_to_all(_topic, _found.auth_policy, false, _requires_acls, _has_entries) AND append_rejection(_found) IS NULL
+  IF is_open_to_all(_topic, _found.auth_policy, false, _requires_acls, _has_entries) AND is_publishable(_found)
      AND (_partition BETWEEN 0 AND _found.partition_count - 1) IS NOT FALSE THEN
     RETURN _found;
   END IF;
@@ -95,6 +95,14 @@ AS $$
     WHEN _topic.is_importing
       THEN 'topic "' || _topic.name || '" is read-only until the cut-over of its import (pgcursus import --cut-over)'
   END
+$$;
+
+-- is_publishable: whether a topic accepts records that are not events of a stream.
+CREATE OR REPLACE FUNCTION pgcursus_internal.is_publishable(_topic pgcursus_internal.topic_definitions)
+RETURNS boolean
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT append_rejection(_topic) IS NULL AND NOT _topic.aggregate_replay
 $$;
 
 -- has_dead_letter_suffix: tests whether a topic of this name could be a dead-letter topic.

@@ -48,7 +48,7 @@ BEGIN
   LOOP
     _found := CASE WHEN _ticket IS NOT NULL THEN publishable_topic(verified_caller(_ticket), _topic, _partition)
                    WHEN NOT claims_to_be_broker() THEN open_topic(_topic, _partition) END;
-    IF _found.aggregate_replay IS NOT FALSE THEN
+    IF _found.name IS NULL THEN
       RETURN NULL;
     END IF;
     _bytes := admit_record(_found.name, _found.max_batch_bytes, _bytes, int_at(_block, 1),

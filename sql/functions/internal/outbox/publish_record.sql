@@ -145,7 +145,7 @@ AS $$
 DECLARE
   _found CONSTANT topic_definitions := writable_topic(_caller, _topic, _partition);
 BEGIN
-  IF _found.aggregate_replay THEN
+  IF NOT is_publishable(_found) THEN
     RAISE EXCEPTION USING ERRCODE = 'feature_not_supported',
       MESSAGE = format('cannot publish to aggregate_replay topic "%s"', _found.name),
       HINT = 'Use append_stream().';

@@ -90,7 +90,7 @@ BEGIN
       HINT = format('Grant role %s to the owner.', writer_role());
   END IF;
   _open := open_topic(_topic, NULL);
-  IF NOT _open.aggregate_replay THEN
+  IF _open.name IS NOT NULL THEN
     RETURN _open;
   END IF;
   RETURN publishable_topic(caller_with_roles(CASE WHEN _is_approved THEN ARRAY[_owner] ELSE outbox_roles(_source, _topic) END),
