@@ -52,14 +52,16 @@ BEGIN
     WITH deleted AS (
       DELETE FROM outbox_records s WHERE s.ctid = ANY (_rows)
     ), ordered AS (
-      SELECT u.log_id, u.partition, u.id, u.ctid AS row_id,
+      SELECT u.log_id, u.partition, u.id, u.row_id,
              (sum(u.byte_count) OVER (PARTITION BY u.log_id, u.partition ORDER BY u.id ROWS UNBOUNDED PRECEDING) - u.byte_count)
              / sql_batch_bytes() AS batch
-        FROM outbox_records u
-       WHERE u.ctid = ANY (_rows)
-         AND (u.idempotency_key IS NULL
-              OR coalesce(u.delayed_id, u.id) = (SELECT k.record_id FROM published_keys k
-                                                  WHERE k.log_id = u.log_id AND k.idempotency_key = u.idempotency_key))
+        FROM (SELECT s.log_id, s.partition, s.id, s.ctid AS row_id, s.byte_count
+                FROM outbox_records s
+               WHERE s.ctid = ANY (_rows)
+                 AND (s.idempotency_key IS NULL
+                      OR coalesce(s.delayed_id, s.id) = (SELECT k.record_id FROM published_keys k
+                                                          WHERE k.log_id = s.log_id AND k.idempotency_key = s.idempotency_key))
+              OFFSET 0) u  -- for an outbox that looks empty, the planner would scan the whole primary key to get its order
        ORDER BY u.log_id, u.partition, batch, u.id
     )
     -- The aggregates use that order, which saves a sort for each. Equal aggregates are computed once.
