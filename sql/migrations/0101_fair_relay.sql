@@ -52,4 +52,5 @@ CREATE INDEX delayed_records_log ON pgcursus_internal.delayed_records (log_id, d
 
 DROP FUNCTION IF EXISTS pgcursus_internal.limit_relay_step, pgcursus_internal.newly_committed_records,
   pgcursus_internal.append_outbox_records, pgcursus_internal.append_locked_outbox_records,
-  pgcursus_internal.claim_published_keys, pgcursus_internal.try_claim_published_keys, pgcursus_internal.next_due;
+  pgcursus_internal.claim_published_keys, pgcursus_internal.try_claim_published_keys, pgcursus_internal.next_due,
+  pgcursus_internal.is_delayed;

@@ -91,5 +91,14 @@ SELECT is(pg_temp.as_application(format($$SELECT cancel_delayed('small', %s)$$, 
 UPDATE topic_definitions SET auth_policy = 'deny_read' WHERE name = 'small';
 SELECT is(pg_temp.as_application('SELECT count(*) FROM delayed'), '0', 'listing_needs_read_access');
 SELECT is(pg_temp.as_application(format($$SELECT cancel_delayed('small', %s)$$, :secret)), 'true', 'a_writer_cancels');
+
+-- From here on, each reading of the clock is a second later.
+SELECT pg_temp.create_topic('passing', 1) \g /dev/null
+CREATE SEQUENCE pgcursus_internal.ticks;
+GRANT USAGE ON ticks TO PUBLIC;
+CREATE OR REPLACE FUNCTION pg_catalog.clock_timestamp() RETURNS timestamptz RETURN now() + nextval('ticks') * interval '1 s';
+SELECT publish_many('passing', NULL::text[], array_agg(n), deliver_at => array_agg(now() + interval '50 s'))
+  FROM generate_series(1, 100) n \g /dev/null
+SELECT is((SELECT count(*) FROM delayed_records WHERE topic = 'passing'), 100::bigint, 'a_due_time_that_passes_does_not_divide_a_batch');
 SELECT * FROM finish();
 ROLLBACK;

@@ -45,7 +45,7 @@ BEGIN
   LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   _found := CASE WHEN _ticket IS NULL THEN open_topic(_topic, _partition)
                  ELSE publishable_topic(verified_caller(_ticket), _topic, _partition) END;
-  IF _found.aggregate_replay IS NOT FALSE THEN
+  IF _found.name IS NULL THEN
     RETURN NULL;
   END IF;
   IF current_setting('transaction_isolation') <> 'read committed' THEN
@@ -152,13 +152,14 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
+  _now    CONSTANT timestamptz := clock_timestamp();  -- one for all, so that a due time that passes keeps the order
   _staged record;
 BEGIN
   PERFORM check_batch(_found, _keys, _payloads, ARRAY[
     cardinality(_event_types), cardinality(_metadata), cardinality(_created_at), cardinality(_headers),
     cardinality(_idempotency_keys), cardinality(_deliver_at)]);
   WITH prepared AS (
-    SELECT r.*, is_delayed(r.deliver_at) IS TRUE AS is_delayed
+    SELECT r.*, is_delayed(r.deliver_at, _now) IS TRUE AS is_delayed
       FROM batch_to_records(_found, _keys, _payloads, _partition, _event_types, _metadata, _created_at, _headers,
                             _idempotency_keys, _deliver_at) r
   ), for_now AS (
