@@ -13,8 +13,9 @@ static struct append_item items[ITEMS];
 /* Mostly the producer's next batch, with timestamps for all of its records or for none. */
 static void add_random_item(uint64_t *noise, unsigned number, int64_t sent[][PRODUCERS]) {
   static const char *const producers[PRODUCERS] = {"a", "b", "ab"};
-  unsigned partition = noise_below(noise, PARTITIONS), producer = noise_below(noise, PRODUCERS);
-  unsigned count = 1 + noise_below(noise, 3);
+  unsigned partition = (unsigned)noise_below(noise, PARTITIONS);
+  size_t producer = noise_below(noise, PRODUCERS);
+  unsigned count = 1 + (unsigned)noise_below(noise, 3);
   bool has_timestamps = noise_below(noise, 4) > 0;
   int64_t epoch = noise_below(noise, 30) == 0;
   sent[partition][producer] += noise_below(noise, 30) == 0;
@@ -25,7 +26,7 @@ static void add_random_item(uint64_t *noise, unsigned number, int64_t sent[][PRO
     records[i].producer_epoch = epoch;
     records[i].sequence = ++sent[partition][producer];
     records[i].has_timestamp = has_timestamps && noise_below(noise, 40) > 0;
-    records[i].timestamp = noise_below(noise, 1000);
+    records[i].timestamp = (int64_t)noise_below(noise, 1000);
   }
   items[number] = (struct append_item){.log_id = 1 + partition / 2,
                                        .revision = 1 + (noise_below(noise, 40) == 0),
