@@ -370,7 +370,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.prepare_outbox, pgcursus_internal.prepare_outbox_removal, pgcursus_internal.publish_rows,
   pgcursus_internal.append_batch_to_stream, pgcursus_internal.save_snapshot_as,
   pgcursus_internal.fail_unnamed_payload, pgcursus_internal.kv_operation, pgcursus_internal.publish_many_as,
-  pgcursus_internal.key_of, pgcursus_internal.restore_lastval
+  pgcursus_internal.key_of, pgcursus_internal.restore_lastval, pgcursus_internal.expects_open_topics
 '),
 
 -- A role that writes to a table with an outbox evaluates the conditions of its triggers, and may then call lastval(). It

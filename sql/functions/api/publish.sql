@@ -262,7 +262,8 @@ DECLARE
   _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
   RETURN coalesce(
-    pgcursus_internal.append_now(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers),
+    CASE WHEN pgcursus_internal.expects_open_topics() THEN
+      pgcursus_internal.append_now(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers) END,
     pgcursus_internal.append_now(pgcursus_internal.caller_ticket(), topic, _key, _payload, partition, event_type, metadata,
                                  created_at, headers));
 END
@@ -280,7 +281,8 @@ DECLARE
   _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
   RETURN coalesce(
-    pgcursus_internal.append_now(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers),
+    CASE WHEN pgcursus_internal.expects_open_topics() THEN
+      pgcursus_internal.append_now(NULL, topic, _key, _payload, partition, event_type, metadata, created_at, headers) END,
     pgcursus_internal.append_now(pgcursus_internal.caller_ticket(), topic, _key, _payload, partition, event_type, metadata,
                                  created_at, headers));
 END

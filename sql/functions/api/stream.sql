@@ -44,8 +44,9 @@ DECLARE
   _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
   RETURN coalesce(
-    pgcursus_internal.append_to_stream(NULL, topic, _key, expected_version, event_type, _payload, metadata, schema_version,
-                                       event_id, producer_id, sequence, producer_epoch),
+    CASE WHEN pgcursus_internal.expects_open_topics() THEN
+      pgcursus_internal.append_to_stream(NULL, topic, _key, expected_version, event_type, _payload, metadata, schema_version,
+                                         event_id, producer_id, sequence, producer_epoch) END,
     pgcursus_internal.append_to_stream(pgcursus_internal.caller_ticket(), topic, _key, expected_version, event_type, _payload,
                                        metadata, schema_version, event_id, producer_id, sequence, producer_epoch));
 END
@@ -64,8 +65,9 @@ DECLARE
   _payload CONSTANT pg_catalog.bytea := pgcursus_internal.bytes_of(payload);
 BEGIN
   RETURN coalesce(
-    pgcursus_internal.append_to_stream(NULL, topic, _key, expected_version, event_type, _payload, metadata, schema_version,
-                                       event_id, producer_id, sequence, producer_epoch),
+    CASE WHEN pgcursus_internal.expects_open_topics() THEN
+      pgcursus_internal.append_to_stream(NULL, topic, _key, expected_version, event_type, _payload, metadata, schema_version,
+                                         event_id, producer_id, sequence, producer_epoch) END,
     pgcursus_internal.append_to_stream(pgcursus_internal.caller_ticket(), topic, _key, expected_version, event_type, _payload,
                                        metadata, schema_version, event_id, producer_id, sequence, producer_epoch));
 END

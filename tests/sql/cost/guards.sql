@@ -71,5 +71,10 @@ SELECT is(pg_temp.outcomes_after(c.change), array_fill(c.state, '{3}'), c.name)
   ) AS c (name, change, state);
 SELECT is(pg_temp.outcomes(), '{00000,00000,00000}', 'the_end_of_a_restore_is_noticed');
 
+SELECT pgcursus.add_acl_entry('topic', '*', 'User:*', 'all') \g /dev/null
+DISCARD PLANS;
+SELECT is(pg_temp.calls('open_topic', 'SELECT ' || call), 0::bigint, name || '_makes_one_attempt_where_acls_are_used')
+  FROM writes WHERE name <> 'publish';
+
 SELECT finish();
 ROLLBACK;

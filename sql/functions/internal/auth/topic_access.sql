@@ -83,6 +83,19 @@ BEGIN
 END
 $$;
 
+-- expects_open_topics: whether a direct append should try open_topic() before it obtains a ticket.
+--
+-- An attempt that fails adds a sixth to the call, so none is made in an installation that uses ACL entries. The function is
+-- declared IMMUTABLE so that the planner replaces it by its result. An outdated result costs time, and changes no decision.
+CREATE OR REPLACE FUNCTION pgcursus_internal.expects_open_topics()
+RETURNS boolean
+LANGUAGE plpgsql IMMUTABLE
+AS $$
+BEGIN
+  RETURN pg_catalog.pg_relation_size('pgcursus_internal.acl_entries') OPERATOR(pg_catalog.=) 0;
+END
+$$;
+
 -- append_rejection: the message with which a topic rejects every append, or NULL if it accepts them.
 --
 -- Every path that writes to a topic asks this function, and passes the message on to its client. There is no SET clause,
