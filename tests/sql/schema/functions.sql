@@ -41,7 +41,7 @@ SELECT is((SELECT array_agg(o.name) FROM pg_temp.ours o, aclexplode(o.proacl) a
               AND o.proname <> 'fail_unnamed_payload' AND o.prosrc !~ 'fail_unnamed_payload'
               -- They need no privileges.
               AND o.proname NOT IN ('json_of', 'text_of', 'schema_id_of', 'version', 'kv_operation', 'lock_class',
-                                    'topics_of_group', 'visible_owners')
+                                    'topics_of_group', 'visible_owners', 'expects_open_topics')
               -- These run the caller's function, create triggers on the caller's tables, or commit.
               AND o.proname NOT IN ('project', 'outbox', 'drop_outbox', 'stage_truncation', 'read_removed_keys', 'drain_outbox')
               -- They read and set the caller's lastval().
