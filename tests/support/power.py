@@ -76,7 +76,7 @@ def _stall_disk(session, flusher):
     """Stops a backend during its commit_delay, a sleep without a wait event in which it holds the lock for flushes."""
     flusher.run("SET synchronous_commit = local; SET commit_delay = 100000; SET commit_siblings = 0")
     pid = int(flusher.run("SELECT pg_backend_pid()")[0])
-    flusher.process.stdin.write("DO 'BEGIN LOOP INSERT INTO power_control VALUES (0); COMMIT; END LOOP; END';\n")
+    flusher.send("DO 'BEGIN LOOP INSERT INTO power_control VALUES (0); COMMIT; END LOOP; END'")
     query = f"SELECT 1 FROM pg_stat_activity WHERE pid = {pid} AND wait_event IS NULL"
     wait_until(lambda: session.run(query) and _state_of(pid) == SLEEPING, what="a delayed commit")
     _stop([pid])
