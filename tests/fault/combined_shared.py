@@ -533,7 +533,8 @@ class Crs2Events(Crs2):
 class SqlEvents(Sql):
     def versions(self):
         query = "SELECT convert_from(aggregate, 'UTF8'), version FROM pgcursus.streams WHERE topic = %s"
-        return dict.fromkeys(AGGREGATES, 0) | dict(self.execute(query, EVENT_TOPIC))
+        stored = dict(self.execute(query, EVENT_TOPIC))
+        return {key: stored.get(key, 0) for key in AGGREGATES}
 
     def append(self, versions):
         key = self.random.choice(AGGREGATES)
