@@ -44,7 +44,7 @@ enum sequence_form { SEQUENCE_RUN, SEQUENCE_CONSTANT, SEQUENCE_ARRAY };
 
 struct columns {
   struct columns *next; /* for the owner's lists */
-  bool idempotent;      /* one producer and epoch, sequences >= 1; checked for duplicates */
+  bool idempotent;      /* one nonempty producer ID and epoch, sequences >= 1; deduplicated */
   uint32_t record_count;
   size_t byte_count;                  /* the sum of log_record_bytes() */
   struct record_summary summary;      /* not maintained by columns_merge() */

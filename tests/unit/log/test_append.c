@@ -377,7 +377,7 @@ static void an_oversized_publish_is_not_cached(void **state) {
 static void a_partially_stored_row_is_not_cached(void **state) {
   (void)state;
   struct publish *publish = prepare(0, row_of_size(3, 1));
-  publish->item.rows->idempotent = true;
+  make_idempotent(publish->item.rows);
   submit(publish);
   run_iteration();
   PGresult *results[1] = {append_result_row("appended", 0, 2)};

@@ -56,8 +56,7 @@ static void items_are_sorted_by_log_partition_and_arrival(void **state) {
   (void)state;
   uint64_t noise = 3;
   for (unsigned i = 0; i < MAX_ITEMS; i++) {
-    struct columns *row = plain_row("x");
-    row->idempotent = true; /* prevents merging */
+    struct columns *row = make_idempotent(plain_row("x")); /* prevents merging */
     add((int64_t)noise_below(&noise, 3), (int32_t)noise_below(&noise, 3), row);
   }
   append_batch_encode(&current_batch, NULL, false, 1);
@@ -181,7 +180,7 @@ static void incompatible_items_are_not_merged(void **state) {
   add(3, 0, plain_row("x"));
   add(3, 0, plain_row("another revision"))->revision = 2;
   add(4, 0, plain_row("x"));
-  add(4, 0, plain_row("deduplicated"))->rows->idempotent = true;
+  add(4, 0, make_idempotent(plain_row("deduplicated")));
   add(4, 0, plain_row("x"));
   append_batch_encode(&current_batch, NULL, false, 1);
   assert_int_equal(current_batch.row_count, 8);

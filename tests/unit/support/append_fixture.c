@@ -108,7 +108,7 @@ struct publish *plain(int32_t partition) {
 
 struct publish *idempotent(int32_t partition) {
   struct publish *publish = plain(partition);
-  publish->item.rows->idempotent = true;
+  make_idempotent(publish->item.rows);
   publish->item.may_repeat = true;
   return publish;
 }

@@ -53,6 +53,12 @@ struct columns *row_of(const struct log_record *records, unsigned count) {
   return columns;
 }
 
+struct columns *make_idempotent(struct columns *row) {
+  buffer_append_slice(&row->producer_id, slice_text("p"));
+  row->idempotent = true;
+  return row;
+}
+
 struct columns *row_of_size(unsigned count, size_t size) {
   uint8_t *payload = memory_allocate_zeroed(1, size);
   const struct log_record record = {.payload = slice_of(payload, size)};

@@ -17,6 +17,8 @@ struct log_record plain_record(const char *payload);
 
 /* A finished row with these records. The caller frees it. */
 struct columns *row_of(const struct log_record *records, unsigned count);
+/* Gives a producer to a row that has none, and returns the row. */
+struct columns *make_idempotent(struct columns *row);
 /* `count` records whose payloads are `size` bytes. */
 struct columns *row_of_size(unsigned count, size_t size);
 
