@@ -233,11 +233,11 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.share_member_release, pgcursus_internal.fetch_job_copies,
   pgcursus_internal.queue_worker_acquire, pgcursus_internal.queue_worker_settle
 '),
-('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.jobs, pgcursus.queue_backlogs, pgcursus.queue_configs'),
+('pgcursus_reader', 'SELECT', 'TABLE', 'pgcursus.dead_letters, pgcursus.jobs, pgcursus.job_attempts, pgcursus.queue_backlogs, pgcursus.queue_configs'),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.job_status, pgcursus_internal.job_status_as, pgcursus_internal.show_queue_configs, pgcursus_internal.visible_jobs,
   pgcursus.list_jobs, pgcursus_internal.list_jobs_as, pgcursus.describe_job, pgcursus_internal.describe_job_as,
-  pgcursus_internal.visible_backlogs, pgcursus_internal.visible_unrelayed_letters,
+  pgcursus_internal.visible_backlogs, pgcursus_internal.visible_history, pgcursus_internal.visible_unrelayed_letters,
   pgcursus_internal.dead_letter_id, pgcursus_internal.is_dead_letter
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
@@ -290,7 +290,7 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.store_housekeeping_settings,
   pgcursus_internal.expire_transactional_ids, pgcursus_internal.expire_dead_brokers, pgcursus_internal.retain_logs,
   pgcursus_internal.compact_logs, pgcursus_internal.expire_producers, pgcursus_internal.expire_published_keys,
-  pgcursus_internal.maintain_storage_tables, pgcursus_internal.expire_job_states, pgcursus_internal.clean_queues,
+  pgcursus_internal.maintain_storage_tables, pgcursus_internal.expire_job_states, pgcursus_internal.expire_job_history, pgcursus_internal.clean_queues,
   pgcursus_internal.wake_limited_queues
 '),
 -- Key-value buckets.

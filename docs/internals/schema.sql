@@ -1032,6 +1032,43 @@ CREATE TABLE job_copies (
   CONSTRAINT job_copies_pkey PRIMARY KEY (log_id, partition, group_id, record_offset)
 );
 
+-- The ended attempts of the jobs of queues that have a history; see sql/functions/internal/queue/history.sql.
+CREATE TABLE job_history (
+  -- Log ID.
+  log_id bigint NOT NULL,
+  -- See job_id_at().
+  job_id bigint NOT NULL,
+  -- See group_definitions.
+  group_id bigint NOT NULL,
+  -- When the outcome was stored.
+  ended_at timestamp with time zone NOT NULL,
+  -- When the job was leased. NULL: it was cancelled before.
+  started_at timestamp with time zone,
+  -- The record's timestamp, as take() returns it.
+  created_at timestamp with time zone,
+  -- NULL for a job that was cancelled before it reached the log.
+  record_offset bigint,
+  -- Partition number.
+  partition integer NOT NULL,
+  -- The delivery count.
+  attempt integer NOT NULL,
+  -- completed, failed, expired or cancelled.
+  outcome text NOT NULL,
+  -- The record key.
+  key bytea,
+  -- See key_label_of().
+  key_label text COLLATE "C",
+  -- The record's event type.
+  event_type text,
+  -- Why the attempt did not complete.
+  error text,
+  -- From acknowledge().
+  result jsonb,
+  CONSTRAINT job_history_pkey PRIMARY KEY (log_id, job_id, group_id, ended_at, attempt)
+) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0.05);
+CREATE INDEX job_history_end ON job_history ((group_id + 0), ended_at);
+CREATE INDEX job_history_key ON job_history (log_id, key_label, ended_at) WHERE key_label IS NOT NULL;
+
 -- The jobs that a queue has dead-lettered or cancelled. Other settled jobs need no row.
 CREATE TABLE job_outcomes (
   -- Log ID.
@@ -1727,6 +1764,8 @@ CREATE TABLE queue_deliveries (
   is_postponed boolean NOT NULL DEFAULT false,
   -- Ordered queues: the job is not the first of its key; see mark_blocked_jobs(). A leased job is never marked.
   is_blocked boolean NOT NULL DEFAULT false,
+  -- When the holder received the jobs. NULL without a holder, or if the queue had no history then.
+  leased_at timestamp with time zone,
   CONSTRAINT queue_deliveries_pkey PRIMARY KEY (log_id, partition, group_id, first_offset)
 ) WITH (fillfactor=70, vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 CREATE INDEX queue_deliveries_available ON queue_deliveries ((log_id + 0), (partition + 0), (group_id + 0), is_prefetched, available_at, (first_offset + 0)) WHERE leased_until IS NULL AND NOT is_blocked;
@@ -2147,8 +2186,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_102 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_102)
+  version_103 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_103)
 );
 
 -- Applied migrations. The greatest version is the schema version.
@@ -3335,7 +3374,7 @@ CREATE TYPE pgcursus.job_state AS (
   id bigint,
   -- scheduled, waiting, running, retrying, completed, dead, cancelled or unknown.
   state text,
-  -- Deliveries so far, including a running one. NULL for a completed job.
+  -- Deliveries so far, including a running one. NULL for a completed job without a history.
   attempts integer,
   -- The last error that a worker reported, or why the job is dead or cancelled.
   error text,
@@ -3345,7 +3384,9 @@ CREATE TYPE pgcursus.job_state AS (
   -- NULL until the record is in the log.
   "offset" bigint,
   -- The job that has its idempotency key, as in publish_status(); otherwise NULL.
-  duplicate_of bigint
+  duplicate_of bigint,
+  -- What a completed job has passed to acknowledge().
+  result jsonb
 );
 
 -- The LIKE patterns that tell which payloads may contain a JSON value; see json_patterns_of().
@@ -3550,7 +3591,11 @@ CREATE TYPE queue_settings AS (
   -- Not a config: the jobs per call for which this delivery may open a window. NULL: it opens none.
   window_batch integer,
   -- share.max.running.jobs.
-  max_running integer
+  max_running integer,
+  -- share.history.ms.
+  history_ms bigint,
+  -- share.max.running.jobs.per.key.
+  max_running_per_key integer
 );
 
 -- A record, as take() returns it.

@@ -87,13 +87,14 @@ $$;
 
 -- acknowledge: marks queue records as processed.
 --
--- Arguments: receipts  returned by take(), as separate arguments or a VARIADIC array.
+-- Arguments: receipts  returned by take(), as separate arguments or a VARIADIC array. The form
+--              acknowledge(receipt, result => jsonb) also stores a result of up to 1 MiB in the queue's history.
 -- Returns:   the number of receipts. The acknowledgement takes effect when the caller commits.
 -- Example:   SELECT pgcursus.acknowledge($1);
 -- Errors:    object_not_in_prerequisite_state if a record was already acknowledged, or its lease expired and another
---            worker polled the queue; invalid_parameter_value for an invalid receipt; insufficient_privilege if the
---            role may not read the topic.
--- Tables:    queue_deliveries (written).
+--            worker polled the queue, or for a result without a history; invalid_parameter_value for an invalid receipt;
+--            program_limit_exceeded for a larger result; insufficient_privilege if the role may not read the topic.
+-- Tables:    queue_deliveries, job_history (written).
 --
 -- On an error no record is acknowledged, and the worker's other writes in the transaction are rolled back.
 CREATE OR REPLACE FUNCTION pgcursus.acknowledge(VARIADIC receipts text[])
@@ -108,6 +109,19 @@ BEGIN
            OPERATOR(pg_catalog.+) pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), _rest, 'accept');
   END IF;
   RETURN coalesce(pg_catalog.cardinality(receipts), 0);
+END
+$$;
+
+-- acknowledge (overload): for one receipt and a result.
+CREATE OR REPLACE FUNCTION pgcursus.acknowledge(receipt text, result jsonb)
+RETURNS int
+LANGUAGE plpgsql VOLATILE
+AS $$
+BEGIN
+  IF pgcursus_internal.accept_deliveries(NULL, ARRAY[receipt], result) IS NULL THEN
+    RETURN 1;
+  END IF;
+  RETURN pgcursus_internal.settle_receipts(pgcursus_internal.caller_ticket(), ARRAY[receipt], 'accept', _result => result);
 END
 $$;
 
@@ -257,7 +271,9 @@ $$;
 --            ordered       the jobs of one key run one at a time and in order, also across retries; initially false;
 --            paused        no job is delivered, while running ones can still be settled; initially false;
 --            max_running   the number of jobs that can be leased at once, across all workers and topics, 1 to 999,999;
---              initially no limit, which -1 restores.
+--              initially no limit, which -1 restores;
+--            history       how long job_attempts keeps an ended attempt, up to 3,650 days; initially '0', which keeps none;
+--            max_running_per_key  as max_running, for each key of a partition, 1 to 1,000. ordered overrides it.
 -- Returns:   the queue's name.
 -- Example:   SELECT pgcursus.configure_queue('mailers', max_attempts => 10, backoff => '5 seconds');
 -- Errors:    invalid_parameter_value for a value out of range, or if the group is not a queue; insufficient_privilege
@@ -271,14 +287,15 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus.configure_queue(
   "group" text, max_attempts int DEFAULT NULL, lease interval DEFAULT NULL, backoff interval DEFAULT NULL,
   max_backoff interval DEFAULT NULL, max_hold interval DEFAULT NULL, topic text DEFAULT NULL,
-  ordered boolean DEFAULT NULL, paused boolean DEFAULT NULL, max_running int DEFAULT NULL)
+  ordered boolean DEFAULT NULL, paused boolean DEFAULT NULL, max_running int DEFAULT NULL, history interval DEFAULT NULL,
+  max_running_per_key int DEFAULT NULL)
 RETURNS text
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   RETURN pgcursus_internal.configure_queue_as(
     pgcursus_internal.caller_ticket(), "group", max_attempts, lease, backoff, max_backoff, max_hold, topic, ordered, paused,
-    max_running);
+    max_running, history, max_running_per_key);
 END
 $$;
 
@@ -291,7 +308,7 @@ $$;
 --            insufficient_privilege if the role may not read the topic or use the group.
 -- Tables:    as find_job().
 --
--- A job is known until retention or compaction removes its record and its dead letter. A job that the queue has
+-- A job is known until retention or compaction removes its record and its dead letter, and a completed one as long as its history. A job that the queue has
 -- skipped, because it started at or was reset to a later offset, is unknown. A discarded dead letter counts as cancelled,
 -- and so does a record that was dropped as a duplicate. Its column duplicate_of has the ID of the original.
 CREATE OR REPLACE FUNCTION pgcursus.job_status("group" text, topic text, id bigint)

@@ -15,6 +15,7 @@ DATA_PLANE = set("""
     begin_console_session begin_next_transaction begin_object begin_srwv_transaction begin_transaction broker_number
     begin_deletions begin_transfer check_remote_store compare_remote_objects finish_deletions finish_offload finish_upload
     accept_deliveries cancel_job cancel_jobs cancel_jobs_as change_job_as clean_queues expire_job_states run_job_now
+    expire_job_history
     show_groups show_queues check_clock
     cancel_delayed cancel_delayed_as change_bucket change_key change_key_at_revision check_log_epoch connector_effects
     check_outbox_delay claim_push

@@ -66,6 +66,7 @@ BEGIN
      'expire_published_keys($1.idempotency_key_ttl_ms)', 'pgcursus.keys_sweep'),
     ('expired_job_states', s.log_retention_check_interval_ms, '{bounds_queues}', 'expire_job_states()',
      'pgcursus.dropped_sweep'),
+    ('expired_job_history', s.log_retention_check_interval_ms, '{}', 'expire_job_history()', 'pgcursus.history_sweep'),
     ('deleted_jobs', s.log_retention_check_interval_ms, '{}', 'clean_queues()', NULL),
     ('expired_members', s.consumer_heartbeat_check_ms, '{serializable,needs_broker}',
      'expire_group_members($1.consumer_session_timeout_ms)', NULL),

@@ -251,8 +251,8 @@ $$;
 --
 -- Returns:   the records that the view records shows, and those that only the queues still have.
 -- Errors:    as find_erased_batches().
--- Tables:    partition_states (locked), and as find_erased_copies(), erase_jobs(), erase_outcomes_of_letters(), erase_sink_errors()
---            and erase_from_rows().
+-- Tables:    partition_states (locked), and as find_erased_copies(), erase_jobs(), erase_outcomes_of_letters(), erase_sink_errors(),
+--            erase_from_rows() and erase_job_history().
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_from_topic(
   _topic pgcursus_internal.topic_definitions, _erasure pgcursus_internal.erasure, _is_preview boolean)
 RETURNS bigint
@@ -284,6 +284,7 @@ BEGIN
     PERFORM erase_sink_errors(_topic, _partition, _found.offsets + _found.tombstones);
     PERFORM erase_from_rows(_topic, _partition, _batches) WHERE _batches <> '{}';
   END LOOP;
+  PERFORM erase_job_history(_erasure) WHERE NOT _is_preview;
   RETURN _count;
 END
 $$;

@@ -1,8 +1,8 @@
 -- Removing erased records from work queues.
 --
 -- Problem
---   A queue has copies of records in queue_deliveries and job_copies, and a job's error may quote its record. A job
---   that only lost its record would look completed or unknown. A worker may be running the job.
+--   A queue has copies of records in queue_deliveries and job_copies, and a job's error or result may quote its record. A
+--   job that only lost its record would look completed or unknown. A worker may be running the job.
 --
 -- Design
 --   erase_jobs() deletes the copies, and cancels the unsettled jobs with an error that gives the reason. A running job
@@ -104,10 +104,10 @@ BEGIN
 END
 $$;
 
--- erase_job_outcomes: removes the errors of some jobs, and cancels those that are dead.
+-- erase_job_outcomes: removes the errors and the history of some jobs, and cancels those that are dead.
 --
 -- Arguments: _group_id  of the queue; NULL: all queues.
--- Tables:    job_outcomes (written).
+-- Tables:    job_outcomes, job_history (written).
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_job_outcomes(_log_id bigint, _job_ids bigint[], _group_id bigint DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -116,6 +116,36 @@ BEGIN
   UPDATE job_outcomes o
      SET outcome = CASE o.outcome WHEN 'dead' THEN 'cancelled' ELSE o.outcome END, error = erased_job_error(), letter_from = NULL
    WHERE o.log_id = _log_id AND o.job_id = ANY (_job_ids) AND (_group_id IS NULL OR o.group_id = _group_id);
+  DELETE FROM job_history h WHERE h.log_id = _log_id AND h.job_id = ANY (_job_ids) AND (_group_id IS NULL OR h.group_id = _group_id);
+END
+$$;
+
+-- erase_job_history: deletes the attempts of the selected records from the history of all queues, even if the records are gone.
+--
+-- Tables:    job_history (written), partition_states (read).
+--
+-- Without a record, its timestamp counts instead of its append time, as in is_erased_copy().
+CREATE OR REPLACE FUNCTION pgcursus_internal.erase_job_history(_erasure pgcursus_internal.erasure)
+RETURNS void
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _starts CONSTANT bigint[] := ARRAY(SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _erasure.log_id ORDER BY p.partition);
+BEGIN
+  DELETE FROM job_history d
+   WHERE d.ctid = ANY (ARRAY(
+           SELECT h.ctid
+             FROM ((SELECT k.ctid, k.partition, k.record_offset, k.created_at
+                      FROM job_history k
+                     WHERE k.log_id = _erasure.log_id AND k.key_label = key_label_of(_erasure.key) AND k.key = _erasure.key
+                     ORDER BY k.ended_at)  -- selects the index
+                    UNION ALL
+                   SELECT a.ctid, a.partition, a.record_offset, a.created_at
+                     FROM job_history a
+                    WHERE a.log_id = _erasure.log_id AND _erasure.key IS NULL) h
+            WHERE is_whole_key(_erasure)
+               OR coalesce(_erasure.scopes[h.partition + 1] @> h.record_offset, NOT _erasure.is_by_offset)
+                  AND (h.record_offset >= _starts[h.partition + 1] OR _erasure.period @> h.created_at)));
 END
 $$;
 

@@ -90,7 +90,7 @@ $$;
 -- queue_policy: returns a queue's settings with their defaults, as one row, even if the queue does not exist.
 --
 -- Returns:   from_end and backoff_ms are NULL unless they are set, because their defaults differ between SQL workers and
---            share consumers. from_age, max_hold_ms, max_leased and max_running are NULL if they do not apply. uses_windows
+--            share consumers. from_age, history_ms and the limits are NULL if they do not apply. uses_windows
 --            is false if the queue has a config that is not listed below, so take() cannot bypass a new one. take() may set
 --            is_concurrent, has_row_per_job and window_batch.
 -- Tables:    group_configs (read).
@@ -118,14 +118,16 @@ AS $$
          (c.configs ->> 'share.paused')::boolean IS TRUE,
          -- Windows support any value of the configs in the array, and only the given value of those in the object.
          (c.configs - '{share.assignment.interval.ms, share.auto.offset.reset, share.delivery.count.limit,
-                        share.heartbeat.interval.ms, share.record.lock.duration.ms, share.renew.acknowledge.enable,
+                        share.heartbeat.interval.ms, share.history.ms, share.record.lock.duration.ms, share.renew.acknowledge.enable,
                         share.retention.hold.max.ms, share.retry.backoff.max.ms, share.retry.backoff.ms,
                         share.session.timeout.ms}'::text[]
-            <@ '{"share.isolation.level": "read_committed", "share.max.running.jobs": "-1", "share.ordered": "false",
-                 "share.paused": "false"}'
+            <@ '{"share.isolation.level": "read_committed", "share.max.running.jobs": "-1", "share.max.running.jobs.per.key": "-1",
+                 "share.ordered": "false", "share.paused": "false"}'
           AND (c.configs ->> 'share.delivery.count.limit')::int IS DISTINCT FROM 1) IS NOT FALSE,
          false, false, NULL::int,
-         nullif((c.configs ->> 'share.max.running.jobs')::int, -1)
+         nullif((c.configs ->> 'share.max.running.jobs')::int, -1),
+         nullif((c.configs ->> 'share.history.ms')::bigint, 0),
+         nullif((c.configs ->> 'share.max.running.jobs.per.key')::int, -1)
     FROM (SELECT) one
     LEFT JOIN pgcursus_internal.group_configs c ON c.group_name = _group
 $$;
@@ -212,10 +214,13 @@ AS $$
      'latest, earliest, or by_duration: and an ISO 8601 duration such as PT1H'),
     ('share.delivery.count.limit', 'int', '5', 1, 10000, NULL, NULL),
     ('share.heartbeat.interval.ms', 'int', '5000', 100, 3600000, NULL, NULL),
+    ('share.history.ms', 'long', '0', 0, 315360000000, NULL, NULL),
     ('share.isolation.level', 'string', 'read_committed', NULL, NULL, 'read_committed|read_uncommitted',
      'read_committed or read_uncommitted'),
     -- claim_lock_key() has room for six digits.
     ('share.max.running.jobs', 'int', '-1', NULL, NULL, '-1|[1-9][0-9]{0,5}', 'an integer from 1 to 999999, or -1 for no limit'),
+    -- Each lease reads up to so many rows of its key.
+    ('share.max.running.jobs.per.key', 'int', '-1', NULL, NULL, '-1|[1-9][0-9]{0,2}|1000', 'an integer from 1 to 1000, or -1 for no limit'),
     ('share.ordered', 'boolean', 'false', NULL, NULL, 'true|false', 'true or false'),
     ('share.partition.max.record.locks', 'int', '2147483647', 1, 2147483647, NULL, NULL),
     ('share.paused', 'boolean', 'false', NULL, NULL, 'true|false', 'true or false'),
@@ -272,9 +277,10 @@ BEGIN
   IF (_configs ->> 'share.retry.backoff.ms')::bigint > (_configs ->> 'share.retry.backoff.max.ms')::bigint THEN
     RETURN format('share.retry.backoff.ms (%s) must not exceed share.retry.backoff.max.ms (%s)',
                   _configs ->> 'share.retry.backoff.ms', _configs ->> 'share.retry.backoff.max.ms');
-  ELSIF (_configs ->> 'share.ordered')::boolean
-        AND btrim(_configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted' THEN
-    RETURN 'share.ordered requires share.isolation.level=read_committed';
+  ELSIF btrim(_configs ->> 'share.isolation.level') COLLATE "C" ILIKE 'read_uncommitted' THEN
+    RETURN CASE WHEN (_configs ->> 'share.ordered')::boolean THEN 'share.ordered'
+                WHEN (_configs ->> 'share.max.running.jobs.per.key')::int > 0 THEN 'share.max.running.jobs.per.key'
+           END || ' requires share.isolation.level=read_committed';
   END IF;
   RETURN NULL;
 END

@@ -165,7 +165,8 @@ DECLARE
   _tables CONSTANT regclass[] := '{
     retention_schedule, cleaner_states, queue_holds, queue_positions, queue_deliveries, queue_changes, producer_states,
     latest_keys, log_segments, stable_offset_floors, log_epoch_ends, high_watermarks, record_ids,
-    job_outcomes, dropped_records, lost_offsets, job_copies, redrive_progress, nack_retries, job_state_cleanups}'::text[]::regclass[];
+    job_outcomes, dropped_records, lost_offsets, job_copies, redrive_progress, nack_retries, job_state_cleanups,
+    job_history}'::text[]::regclass[];
 BEGIN
   next := _log;
   CASE _log.stage

@@ -22,12 +22,13 @@
 
 -- accept_deliveries: the fast path of acknowledge(), for consecutive receipts that cover whole rows of one worker.
 --
--- Arguments: _ticket  from caller_ticket(), or NULL to save its cost: then only if the topic is open to every caller.
+-- Arguments: _ticket  from caller_ticket(), or NULL to save its cost: then only if the topic is open to every caller;
+--            _result  as in acknowledge_records().
 -- Returns:   the receipts that it has not accepted, or NULL. acknowledge_receipts() decides on those, and raises the
 --            errors.
 -- Tables:    queue_deliveries, queue_changes (written), group_definitions, topic_definitions (read), and as
---            find_denial().
-CREATE OR REPLACE FUNCTION pgcursus_internal.accept_deliveries(_ticket text, _receipts text[])
+--            find_denial() and end_attempts().
+CREATE OR REPLACE FUNCTION pgcursus_internal.accept_deliveries(_ticket text, _receipts text[], _result jsonb DEFAULT NULL)
 RETURNS text[]
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -41,9 +42,9 @@ DECLARE
   _ids           bigint[];  -- group ID, log ID, partition and the first offset
   _end           bigint;
   _is_authorized boolean;
-  _offsets       pg_catalog.int8multirange;
-  _order_key     pg_catalog.bytea;
+  _deleted       pg_catalog.record;
   _accepted      pg_catalog.int8multirange;
+  _attempts      pgcursus_internal.queue_deliveries[];
 BEGIN
   LOCK TABLE schema_gate IN ACCESS SHARE MODE;  -- before any other table; see sql/lock.sql
   IF is_receipt(_receipt) IS NOT TRUE THEN
@@ -65,7 +66,7 @@ BEGIN
       FROM verified_caller(_ticket) c, group_definitions g, topic_definitions t
      WHERE g.group_id = _ids[1] AND t.log_id = _ids[2];
   END IF;
-  FOR _offsets, _order_key IN
+  FOR _deleted IN
     DELETE FROM queue_deliveries d
      WHERE d.log_id = _ids[2] AND d.partition = _ids[3]::int AND d.group_id = _ids[1]
        AND d.first_offset >= _ids[4] AND d.first_offset < _end
@@ -76,13 +77,19 @@ BEGIN
        AND (SELECT pg_advisory_xact_lock_shared(group_lock_key(g.name))  -- evaluated before the scan
               FROM group_definitions g
              WHERE g.group_id = _ids[1]) IS NOT NULL
-    RETURNING d.offsets, d.order_key
+    RETURNING d.offsets, d.order_key, CASE WHEN d.leased_at IS NOT NULL OR _result IS NOT NULL THEN d END AS attempt
   LOOP
-    _accepted := coalesce(_accepted + _offsets, _offsets);
-    IF _order_key IS NOT NULL THEN  -- as in remove_delivery()
-      INSERT INTO queue_changes (log_id, partition, group_id, order_key) VALUES (_ids[2], _ids[3]::int, _ids[1], _order_key);
+    _accepted := coalesce(_accepted + _deleted.offsets, _deleted.offsets);
+    IF (_deleted.attempt).log_id IS NOT NULL THEN
+      _attempts := array_append(_attempts, _deleted.attempt);
+    END IF;
+    IF _deleted.order_key IS NOT NULL THEN  -- as in remove_delivery()
+      INSERT INTO queue_changes (log_id, partition, group_id, order_key) VALUES (_ids[2], _ids[3]::int, _ids[1], _deleted.order_key);
     END IF;
   END LOOP;
+  IF _attempts IS NOT NULL THEN
+    PERFORM end_attempts(_attempts, 'completed', NULL, _result);
+  END IF;
   IF _accepted @> int8range(_ids[4], _end) THEN
     RETURN NULL;
   END IF;
@@ -94,13 +101,13 @@ $$;
 
 -- settle_receipts: implements acknowledge(), release(), postpone(), reject(), retry(), extend() and isolate().
 -- Arguments: _ticket  from caller_ticket(); _outcome  as in acknowledge_records(); _duration  the lease or the delay;
---            _error, _max_attempts  as in retry().
+--            _error, _max_attempts  as in retry(); _result  as in acknowledge().
 -- Returns:   the number of receipts.
 -- Errors:    invalid_parameter_value for an invalid duration or _max_attempts; as acknowledge_receipts().
 -- Tables:    as acknowledge_receipts().
 CREATE OR REPLACE FUNCTION pgcursus_internal.settle_receipts(
   _ticket text, _receipts text[], _outcome text, _duration interval DEFAULT NULL, _error text DEFAULT NULL,
-  _max_attempts int DEFAULT NULL)
+  _max_attempts int DEFAULT NULL, _result jsonb DEFAULT NULL)
 RETURNS int
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -114,7 +121,7 @@ DECLARE
 BEGIN
   CASE _outcome
     WHEN 'accept' THEN
-      _receipts := accept_deliveries(_ticket, _receipts);
+      _receipts := accept_deliveries(_ticket, _receipts, _result);
     WHEN 'release', 'reject', 'isolate', 'end_isolation' THEN
       NULL;
     WHEN 'extend' THEN
@@ -130,7 +137,7 @@ BEGIN
       _duration_ms := ceil(extract(epoch FROM _duration) * 1000)::bigint;
   END CASE;
   IF _receipts IS NOT NULL THEN
-    PERFORM acknowledge_receipts(_caller, _receipts, _outcome, _duration_ms, _error, _max_attempts);
+    PERFORM acknowledge_receipts(_caller, _receipts, _outcome, _duration_ms, _error, _max_attempts, _result);
   END IF;
   RETURN _count;
 END
@@ -187,16 +194,16 @@ $$;
 --              end_isolation, skip (a gap), or one of the outcomes that return records, as in split_delivery();
 --            _duration_ms  the new lease for extend, counted from now, or the delay for retry and postpone;
 --            _error  the worker's error text, or NULL; _max_attempts  replaces the queue's for retry, unless it is NULL;
---            _has_lock  the result of lock_queue_for_outcomes().
+--            _has_lock  the result of lock_queue_for_outcomes(); _result  for the history of the accepted jobs, or NULL.
 -- Returns:   false, with nothing changed, if the worker no longer holds one of the records.
--- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written).
+-- Errors:    as dead_letter_records() and end_attempts().
+-- Tables:    queue_deliveries (written), and as end_attempts().
 --
 -- The group's lock prevents an offset reset. An expired lease stays valid until another worker polls the partition, so
 -- slightly late work is not wasted.
 CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_records(
   _group_id bigint, _log_id bigint, _partition int, _holder text, _firsts bigint[], _lasts bigint[], _outcomes text[],
-  _duration_ms bigint, _error text, _max_attempts int DEFAULT NULL, _has_lock boolean DEFAULT true)
+  _duration_ms bigint, _error text, _max_attempts int DEFAULT NULL, _has_lock boolean DEFAULT true, _result jsonb DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -209,12 +216,14 @@ DECLARE
   _rows    queue_deliveries[];
   _row     queue_deliveries;
   _rest    int8multirange;
+  _ended   queue_deliveries[];
 BEGIN
   IF NOT _has_lock THEN
     RETURN defer_extension(_group_id, _log_id, _partition, _holder, _firsts, _lasts, _duration_ms);
   END IF;
   SELECT coalesce(range_agg(s.r) FILTER (WHERE s.outcome <> 'skip'), '{}') AS held,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('accept', 'skip')), '{}') AS done,
+         coalesce(range_agg(s.r) FILTER (WHERE s.outcome = 'accept'), '{}') AS accepted,
          coalesce(range_agg(s.r) FILTER (WHERE s.outcome IN ('extend', 'isolate', 'end_isolation')), '{}') AS leased
     INTO _request
     FROM (SELECT int8range(u.first, u.last, '[]') AS r, u.outcome
@@ -247,6 +256,17 @@ BEGIN
       RETURN false;
     END IF;
   END LOOP;
+
+  FOREACH _row IN ARRAY _rows LOOP
+    CONTINUE WHEN _row.leased_at IS NULL AND _result IS NULL;
+    _row.offsets := _row.offsets * _request.accepted;
+    IF NOT isempty(_row.offsets) THEN
+      _ended := array_append(_ended, _row);
+    END IF;
+  END LOOP;
+  IF _ended IS NOT NULL THEN
+    PERFORM end_attempts(_ended, 'completed', NULL, _result);
+  END IF;
 
   FOREACH _row IN ARRAY _rows LOOP
     _rest := _row.offsets - _request.done;
@@ -286,7 +306,7 @@ $$;
 -- Tables:    topic_definitions, group_definitions (read), and as acknowledge_records().
 CREATE OR REPLACE FUNCTION pgcursus_internal.acknowledge_receipts(
   _caller pgcursus_internal.sql_caller, _receipts text[], _outcome text, _duration_ms bigint, _error text,
-  _max_attempts int DEFAULT NULL)
+  _max_attempts int DEFAULT NULL, _result jsonb DEFAULT NULL)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -310,7 +330,7 @@ BEGIN
     IF _topic IS NOT NULL THEN
       PERFORM readable_topic(_caller, 'consume', _topic, NULL);
       IF acknowledge_records(_batch.group_id, _batch.log_id, _batch.partition, _batch.holder, _batch.offsets, _batch.offsets,
-                        array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error, _max_attempts, _has_lock) THEN
+                        array_fill(_outcome, ARRAY[_batch.records]), _duration_ms, _error, _max_attempts, _has_lock, _result) THEN
         IF _outcome IN ('release', 'postpone', 'retry') THEN  -- wake waiting share consumers
           PERFORM notify_brokers('control', 'group ' || _group);
         END IF;
@@ -354,7 +374,8 @@ $$;
 --              retry     after _duration_ms, or else the queue's backoff. The worker blames the record itself;
 --              fail      a share consumer's RELEASE: after the queue's backoff, or at once if none is configured.
 -- Errors:    as dead_letter_records().
--- Tables:    group_definitions, group_configs (read), and as erased_while_running(), insert_delivery() and dead_letter_records().
+-- Tables:    group_definitions, group_configs (read), and as erased_while_running(), insert_delivery(), end_attempts() and
+--            dead_letter_records().
 --
 -- A record that is returned from its last attempt is dead-lettered, unless it may have failed because of another. One that was
 -- erased while it ran is dropped with its error, which may quote it.
@@ -372,6 +393,7 @@ DECLARE
   _run      record;
   _new      queue_deliveries;
   _delay_ms bigint;
+  _reported text;
 BEGIN
   -- Adjacent ranges with the same outcome share a row, and rows never interleave.
   FOR _run IN
@@ -410,10 +432,14 @@ BEGIN
       IF _policy.max_attempts IS NULL THEN
         SELECT p.* INTO _policy FROM group_definitions g, queue_policy(g.name) p WHERE g.group_id = _row.group_id;
       END IF;
+      _reported := coalesce(left(_error, 4000), CASE _run.outcome WHEN 'reject' THEN 'rejected by the worker' END);
+      IF _row.leased_at IS NOT NULL AND _run.outcome NOT IN ('release', 'postpone') THEN
+        PERFORM end_attempts(ARRAY[_new], 'failed', _reported);
+      END IF;
       _new.leased_until := NULL;
       _new.holder := NULL;
-      _new.last_error := coalesce(left(_error, 4000), CASE _run.outcome WHEN 'reject' THEN 'rejected by the worker' END,
-                                  _row.last_error);
+      _new.leased_at := NULL;
+      _new.last_error := coalesce(_reported, _row.last_error);
       _new.is_isolated := false;
       _new.is_postponed := _run.outcome = 'postpone';
       _new.delivery_count := _row.delivery_count - (_run.outcome IN ('release', 'postpone'))::int;

@@ -324,6 +324,7 @@ DECLARE
   _max_prefetched CONSTANT int := 10000;  -- so many blocked jobs hold back the partition of an ordered queue
   _keyed_count    CONSTANT int := 1000;   -- the jobs whose keys an ordered queue reads in one round
   _keyed_bytes    CONSTANT int := 16777216;
+  _leased_at      CONSTANT timestamptz := lease_start(_policy.history_ms);
   _old            queue_positions;
   _new            queue_positions;
   _seen           record;
@@ -377,7 +378,7 @@ BEGIN
   WHILE _max_count > 0 AND _max_bytes > 0 LOOP
     offsets := '{}';
     IF _has_prefetched AND NOT isempty(_new.prefetched_offsets) THEN
-      _seen := lease_prefetched_jobs(_new, _work.earliest_offset, _holder, _max_count, _max_bytes, _until);
+      _seen := lease_prefetched_jobs(_new, _work.earliest_offset, _holder, _max_count, _max_bytes, _until, _leased_at);
       offsets := _seen.offsets;
       byte_count := _seen.byte_count;
       _new.prefetched_offsets := trim_available(_new, _new.prefetched_offsets, _is_prefetched => true);
@@ -397,9 +398,9 @@ BEGIN
       offsets := _seen.offsets;
       byte_count := _seen.byte_count;
       INSERT INTO queue_deliveries (
-        log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_uncommitted)
+        log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_uncommitted, leased_at)
       SELECT _work.log_id, _work.partition, _group_id, lower(r.offsets), 1, _until, _holder, r.offsets,
-             (SELECT count_offsets(_seen.offsets)), _policy.reads_uncommitted
+             (SELECT count_offsets(_seen.offsets)), _policy.reads_uncommitted, _leased_at
         FROM delivery_rows(_seen.offsets, _policy.has_row_per_job) r;
       IF NOT _policy.has_row_per_job THEN
         _new.widest_row := greatest(_new.widest_row, upper(offsets) - lower(offsets));
@@ -545,7 +546,7 @@ $$;
 -- acquire_records(), and _position is the queue's.
 --
 -- Errors:    as dead_letter_records().
--- Tables:    queue_deliveries (written), and as visible_offsets(), copied_offsets() and dead_letter_records().
+-- Tables:    queue_deliveries (written), and as visible_offsets(), copied_offsets(), end_attempts() and dead_letter_records().
 --
 -- Records whose last attempt has failed are dead-lettered instead, a limited number per call, so that they cannot stall
 -- the queue. If that attempt was shared with other records, each gets one more on its own. Records that an
@@ -648,6 +649,9 @@ BEGIN
     END IF;
     CONTINUE WHEN isempty(_seen.offsets);
     _count := count_offsets(_seen.offsets);
+    IF _row.leased_at IS NOT NULL THEN
+      PERFORM end_lost_attempts(_row, _seen.offsets);
+    END IF;
     IF _is_exhausted THEN
       PERFORM dead_letter_records(_row, _seen.offsets, CASE
         WHEN _row.holder IS NULL THEN coalesce(_row.last_error, 'released by the worker')
@@ -668,10 +672,10 @@ BEGIN
     byte_count := _seen.byte_count;
     INSERT INTO queue_deliveries (
       log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, has_copy,
-      last_error, is_uncommitted, order_key)
+      last_error, is_uncommitted, order_key, leased_at)
     SELECT _log_id, _partition, _group_id, lower(r.offsets), _row.delivery_count + 1, _until, _holder, r.offsets,
            coalesce(_limit, greatest(_row.batch_size, _count)), _row.has_copy, _row.last_error,
-           _row.is_uncommitted, _row.order_key
+           _row.is_uncommitted, _row.order_key, (SELECT lease_start(_policy.history_ms))
       FROM delivery_rows(_seen.offsets, _policy.has_row_per_job) r;
     _max_count := least(_max_count, _limit - _taken) - _count;
     _max_bytes := _max_bytes - byte_count;
@@ -717,7 +721,8 @@ $$;
 
 -- lease_prefetched_jobs (private): leases the first prefetched jobs of a partition that need not wait for their keys.
 --
--- Arguments: _position  the queue's position; _earliest  the log start offset; the others as in acquire_records().
+-- Arguments: _position  the queue's position; _earliest  the log start offset; _leased_at  from lease_start();
+--            the others as in acquire_records().
 -- Returns:   offsets, byte_count  of the jobs.
 -- Tables:    queue_deliveries (written).
 --
@@ -725,7 +730,7 @@ $$;
 -- lease jobs of one key.
 CREATE OR REPLACE FUNCTION pgcursus_internal.lease_prefetched_jobs(
   _position pgcursus_internal.queue_positions, _earliest bigint, _holder text, _max_count bigint, _max_bytes bigint,
-  _until timestamptz, OUT offsets int8multirange, OUT byte_count bigint)
+  _until timestamptz, _leased_at timestamptz, OUT offsets int8multirange, OUT byte_count bigint)
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
@@ -752,7 +757,8 @@ BEGIN
           WINDOW earlier AS (ROWS UNBOUNDED PRECEDING)) n
    WHERE n.ordinal = 1 OR n.total <= _max_bytes;
   UPDATE queue_deliveries d
-     SET is_prefetched = false, delivery_count = 1, leased_until = _until, holder = _holder, batch_size = cardinality(_rows)
+     SET is_prefetched = false, delivery_count = 1, leased_until = _until, holder = _holder, batch_size = cardinality(_rows),
+         leased_at = _leased_at
    WHERE d.ctid = ANY (_rows);
 END
 $$;

@@ -16,7 +16,7 @@
 -- configure_queue_as: implements configure_queue() for the role that _ticket proves; see verified_caller().
 CREATE OR REPLACE FUNCTION pgcursus_internal.configure_queue_as(
   _ticket text, "group" text, max_attempts int, lease interval, backoff interval, max_backoff interval,
-  max_hold interval, topic text, ordered boolean, paused boolean, max_running int)
+  max_hold interval, topic text, ordered boolean, paused boolean, max_running int, history interval, max_running_per_key int)
 RETURNS text
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
@@ -36,7 +36,7 @@ DECLARE
 BEGIN
   PERFORM check_group_name(configure_queue_as."group");
   PERFORM authorize(_caller, 'join_group', 'group', configure_queue_as."group");
-  IF num_nonnulls(max_attempts, lease, backoff, max_backoff, max_hold, ordered, paused, max_running) > 0 THEN
+  IF num_nonnulls(max_attempts, lease, backoff, max_backoff, max_hold, ordered, paused, max_running, history, max_running_per_key) > 0 THEN
     PERFORM authorize(_caller, 'alter_group_configs', 'group', configure_queue_as."group");
   END IF;
   IF (_hold_ms > _hold_limit OR _hold_ms = -1 AND _old_hold_ms IS NOT NULL) AND NOT has_privileges_of(_caller, current_user) THEN
@@ -68,6 +68,7 @@ BEGIN
     'share.retry.backoff.ms', round(extract(epoch FROM backoff) * 1000),
     'share.retry.backoff.max.ms', round(extract(epoch FROM max_backoff) * 1000),
     'share.ordered', ordered, 'share.paused', paused, 'share.max.running.jobs', max_running,
+    'share.history.ms', ceil(extract(epoch FROM history) * 1000), 'share.max.running.jobs.per.key', max_running_per_key,
     _hold_config, _hold_ms)), false, false);
   IF _reason IS NOT NULL THEN
     RAISE EXCEPTION USING ERRCODE = 'invalid_parameter_value', MESSAGE = _reason,
@@ -137,7 +138,7 @@ $$;
 CREATE OR REPLACE FUNCTION pgcursus_internal.show_queue_configs(_ticket text)
 RETURNS TABLE (
   "group" text, max_attempts int, lease interval, backoff interval, max_backoff interval, max_hold interval,
-  ordered boolean, paused boolean, max_running int)
+  ordered boolean, paused boolean, max_running int, history interval, max_running_per_key int)
 LANGUAGE sql STABLE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -148,7 +149,8 @@ AS $$
          justify_hours(interval '1 millisecond' * coalesce(
            p.max_hold_ms, (SELECT min(hold_limit_ms(g, t)) FROM group_definitions g JOIN topic_definitions t ON t.name = ANY (g.topics)
                             WHERE g.name = n.name AND g.registered))),
-         p.is_ordered, p.is_paused, p.max_running
+         p.is_ordered, p.is_paused, p.max_running, justify_hours(coalesce(p.history_ms, 0) * interval '1 millisecond'),
+         p.max_running_per_key
     FROM (SELECT g.name FROM group_definitions g WHERE g.registered AND g.selector = 'queue'
            UNION
           SELECT c.group_name

@@ -113,6 +113,7 @@ BEGIN
        d.leased_until IS NULL AND d.available_at = '-infinity' AND d.delivery_count = 0 AND upper(d.offsets) = d.first_offset + 1),
       ('a leased delivery has a holder and an attempt, and is not blocked', d.state = 'leased',
        d.holder IS NOT NULL AND d.delivery_count >= 1 AND NOT d.is_blocked),
+      ('an attempt that has not ended has a holder', d.leased_at IS NOT NULL, d.holder IS NOT NULL),
       ('a redriven delivery has its records, unless they are erased', d.has_copy,
        d.has_copy AND (d.log_id, d.partition, d.group_id, lower(d.offsets)) IN (
          SELECT v.log_id, v.partition, v.group_id, v.record_offset FROM job_copies v

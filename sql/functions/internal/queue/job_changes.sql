@@ -124,8 +124,8 @@ $$;
 -- Arguments: _group, _topic  the queue, which the caller has locked in shared mode, and one of its topics;
 --            _may_write  whether the client may write to the topic, and so releases the job's idempotency key.
 -- Returns:   changed; repeated if the job was cancelled already; or skipped if its state does not allow it.
--- Tables:    job_outcomes, queue_deliveries, job_copies (written), delayed_records (locked), and as find_job() and
---            flush_outbox().
+-- Tables:    job_outcomes, queue_deliveries, job_copies (written), delayed_records (locked), and as find_job(),
+--            flush_outbox() and note_cancellation().
 --
 -- A job moves from delayed_records through the outbox and the log to queue_deliveries. Each round tries to hold it where
 -- it was found, until the caller commits, and the next round follows it if it has moved on.
@@ -136,6 +136,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _job       job_state;
+  _details   job_details;
   _row       queue_deliveries;
   _outbox_id bigint;
   _is_locked boolean := false;  -- workers cannot acquire the job from the log
@@ -148,6 +149,8 @@ BEGIN
          AND _job.state = 'cancelled' AND _may_write AND NOT o.releases_key;
       PERFORM force_synchronous_commit();
       RETURN CASE _job.state WHEN 'cancelled' THEN 'repeated' ELSE 'skipped' END;
+    ELSIF _details.id IS NULL AND history_start(_group.group_id) IS NOT NULL THEN
+      _details := find_job_details(_group, _topic.log_id, _id, NULL);  -- for the history, while the job has a record
     ELSIF _job."offset" IS NULL AND EXISTS (SELECT FROM delayed_records d WHERE d.id = _id) THEN
       PERFORM FROM delayed_records d WHERE d.id = _id FOR SHARE;
       EXIT WHEN FOUND;
@@ -175,6 +178,7 @@ BEGIN
     END IF;
   END LOOP;
 
+  PERFORM end_lost_attempts(_row, _row.offsets);
   IF _row.has_copy THEN
     PERFORM forget_job_copies(_row, _row.offsets);
   END IF;
@@ -185,6 +189,12 @@ BEGIN
       DO UPDATE SET (outcome, attempts, error, releases_key) = (excluded.outcome, excluded.attempts, excluded.error, excluded.releases_key)
       WHERE o.outcome <> 'cancelled';
   IF FOUND THEN
+    IF _details.id IS NOT NULL THEN
+      _details.attempts := coalesce(_row.delivery_count, _job.attempts);
+      _details.partition := _job.partition;
+      _details."offset" := _job."offset";
+      PERFORM note_cancellation(_group.group_id, _topic.log_id, _details);
+    END IF;
     RETURN 'changed';
   END IF;
   UPDATE job_outcomes o SET releases_key = true  -- a concurrent call has cancelled it first

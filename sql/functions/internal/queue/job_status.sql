@@ -38,10 +38,10 @@ $$;
 
 -- find_job: returns the state of a job in a queue; see job_status().
 --
--- Tables:    job_outcomes, queue_positions, queue_deliveries, job_copies (read), and as locate_record() and
---            visible_offsets().
+-- Tables:    job_outcomes, queue_positions, queue_deliveries, job_copies (read), and as locate_record(),
+--            visible_offsets() and last_attempt().
 --
--- An acknowledgement leaves no row, so a job is completed only if every other way past the position is ruled out. It is
+-- Without a history, an acknowledgement leaves no row, so a job is completed only if every other way past the position is ruled out. It is
 -- STABLE, so its statements share a snapshot.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_job(_group_id bigint, _log_id bigint, _id bigint)
 RETURNS pgcursus.job_state
@@ -54,6 +54,7 @@ DECLARE
   _outcome  job_outcomes;
   _delivery queue_deliveries;
   _position queue_positions;
+  _attempt  job_history;
   _job      job_state;
 BEGIN
   -- A rewound job is in the log like any other, and can be deleted with it.
@@ -96,6 +97,14 @@ BEGIN
       INTO _job.state, _job.attempts, _job.error;
   ELSE
     _job.state := 'completed';
+  END IF;
+
+  IF _job.state IN ('completed', 'unknown') THEN  -- the history can outlive the record
+    SELECT a.* INTO _attempt FROM last_attempt(_group_id, _log_id, _id) a WHERE a.outcome = 'completed';
+    IF FOUND THEN
+      SELECT 'completed', _attempt.attempt, _attempt.partition, _attempt.record_offset, _attempt.result
+        INTO _job.state, _job.attempts, _job.partition, _job."offset", _job.result;
+    END IF;
   END IF;
   RETURN _job;
 END

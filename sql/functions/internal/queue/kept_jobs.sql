@@ -253,6 +253,7 @@ BEGIN
      WHERE d.has_copy
   LOOP
     PERFORM remove_delivery(_row);
+    PERFORM end_lost_attempts(_row, _row.offsets, 'cancelled', 'not settled before retention');
     PERFORM dead_letter_records(_row, _row.offsets, concat_ws('; last error: ', 'not settled before retention', _row.last_error));
     _count := _count + count_offsets(_row.offsets);
   END LOOP;

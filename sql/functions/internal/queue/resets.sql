@@ -268,7 +268,7 @@ $$;
 -- move_queue (private): resets a queue to an offset of a partition.
 --
 -- Arguments: _keeps_copies  the offset is the start of the log, and the jobs that have outlived their records stay too.
--- Tables:    as reset_queue_partition() and insert_copied_deliveries().
+-- Tables:    as end_attempts(), reset_queue_partition() and insert_copied_deliveries().
 --
 -- The caller holds lock_group(), and calls settle_rewound_jobs() after the last partition.
 CREATE OR REPLACE FUNCTION pgcursus_internal.move_queue(_group_id bigint, _log_id bigint, _partition int, _offset bigint, _keeps_copies boolean)
@@ -276,6 +276,9 @@ RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
+  PERFORM end_lost_attempts(d, d.offsets, 'cancelled', 'the queue was reset')
+     FROM current_deliveries(_group_id, _log_id, _partition) d
+    WHERE d.leased_at IS NOT NULL;
   PERFORM reset_queue_partition(_group_id, _log_id, _partition, _offset, _keeps_copies);
   PERFORM insert_copied_deliveries(_group_id, _log_id, _partition, range_agg(int8range(r.record_offset, r.record_offset + 1)))
      FROM job_copies r

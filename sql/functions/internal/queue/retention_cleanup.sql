@@ -202,7 +202,7 @@ DECLARE
 BEGIN
   IF lease_end(_row) > clock_timestamp() THEN
     UPDATE queue_deliveries d
-       SET (key, payload, event_type, metadata, headers, last_error) = (NULL, NULL, NULL, NULL, NULL, NULL)
+       SET (job_id, key, payload, event_type, metadata, headers, last_error) = (NULL, NULL, NULL, NULL, NULL, NULL, NULL)
      WHERE d.log_id = _row.log_id AND d.partition = _row.partition AND d.group_id = _row.group_id AND d.first_offset = _row.first_offset;
     RETURN 0::bigint;
   END IF;

@@ -15,8 +15,6 @@
 --   * share_member_heartbeat() never waits for the advisory lock of an existing queue.
 --   * Only a member may acquire records, but a consumer that has left the group may still acknowledge those that it
 --     holds.
---   * release_member_jobs() inserts a row into queue_changes for each row that it releases, because it does not hold
---     the partition's lock and so cannot widen the bounds.
 --   * Acquisitions and releases commit asynchronously, because losing one only causes or delays a redelivery.
 --     share_member_acknowledge() does not lower synchronous_commit.
 
@@ -258,33 +256,38 @@ $$;
 -- Arguments: _log_ids, _partitions  parallel arrays;
 --            _offsets, _delivery_counts  likewise, to release only those deliveries; omitted: all.
 -- Returns:   whether there were any.
--- Tables:    queue_deliveries, queue_changes (written), queue_positions (read).
+-- Tables:    queue_positions (read), and as end_attempts(), remove_delivery() and insert_delivery().
 CREATE OR REPLACE FUNCTION pgcursus_internal.release_member_jobs(
   _group_id bigint, _member text, _log_ids bigint[], _partitions int[], _offsets int8multirange[] DEFAULT NULL,
   _delivery_counts int[] DEFAULT NULL)
 RETURNS boolean
 LANGUAGE plpgsql VOLATILE
 AS $$
+DECLARE
+  _row          queue_deliveries;
+  _has_released boolean := false;
 BEGIN
-  WITH released AS (
-    UPDATE queue_deliveries d SET (leased_until, holder) = (NULL, NULL)
-     WHERE d.ctid = ANY (ARRAY(
-             SELECT h.ctid
-               FROM unnest(_log_ids, _partitions, _offsets, _delivery_counts) AS p (log_id, partition, offsets, delivery_count)
-              CROSS JOIN LATERAL queue_position(_group_id, p.log_id, p.partition) q
-              CROSS JOIN LATERAL unnest(q.leased_offsets + q.returned_offsets) AS u (r)
-              CROSS JOIN LATERAL (
-                 SELECT o.ctid
-                   FROM queue_deliveries o
-                  WHERE o.log_id = p.log_id AND o.partition = p.partition AND o.group_id = _group_id
-                    AND o.first_offset >= lower(u.r) AND o.first_offset < upper(u.r) AND o.holder = _member
-                    AND (_offsets IS NULL OR (o.offsets && p.offsets AND o.delivery_count = p.delivery_count))
-                 OFFSET 0) h))
-       AND d.holder = _member
-    RETURNING d.log_id, d.partition, d.first_offset, d.offsets, d.available_at
-  )
-  INSERT INTO queue_changes (log_id, partition, group_id, span, available_at)
-  SELECT r.log_id, r.partition, _group_id, delivery_span(r.first_offset, r.offsets), r.available_at FROM released r;
-  RETURN FOUND;
+  FOR _row IN
+    SELECT d.*
+      FROM unnest(_log_ids, _partitions, _offsets, _delivery_counts) AS p (log_id, partition, offsets, delivery_count)
+     CROSS JOIN LATERAL queue_position(_group_id, p.log_id, p.partition) q
+     CROSS JOIN LATERAL unnest(q.leased_offsets + q.returned_offsets) AS u (r)
+     CROSS JOIN LATERAL (
+        SELECT o.*
+          FROM queue_deliveries o
+         WHERE o.log_id = p.log_id AND o.partition = p.partition AND o.group_id = _group_id
+           AND o.first_offset >= lower(u.r) AND o.first_offset < upper(u.r) AND o.holder = _member
+           AND (_offsets IS NULL OR (o.offsets && p.offsets AND o.delivery_count = p.delivery_count))
+           FOR UPDATE) d
+  LOOP
+    PERFORM end_lost_attempts(_row, _row.offsets, 'failed', 'the consumer has left');
+    PERFORM remove_delivery(_row);
+    _row.leased_until := NULL;
+    _row.holder := NULL;
+    _row.leased_at := NULL;
+    PERFORM insert_delivery(_row);
+    _has_released := true;
+  END LOOP;
+  RETURN _has_released;
 END
 $$;

@@ -48,6 +48,7 @@ DECLARE
   _now        pg_catalog.timestamptz;
   _recently   pg_catalog.timestamptz;
   _until      pg_catalog.timestamptz;
+  _leased_at  pg_catalog.timestamptz;
   _holder     pg_catalog.text;
   _queue      pg_catalog.record;
   _window     pg_catalog.record;
@@ -99,10 +100,12 @@ BEGIN
     _until := _now + coalesce(_lease_ms, _policy.lease_ms) * interval '1 millisecond';
     IF _window.is_open AND _window.next_expiry <= _until THEN  -- a lease from a window cannot lower next_expiry
       _holder := new_holder();
+      _leased_at := lease_start(_policy.history_ms);
       RETURN QUERY
       WITH leased AS (
         UPDATE queue_deliveries d
-           SET is_prefetched = false, delivery_count = 1, leased_until = _until, holder = _holder, batch_size = take_as.max_records
+           SET is_prefetched = false, delivery_count = 1, leased_until = _until, holder = _holder, batch_size = take_as.max_records,
+               leased_at = _leased_at
          WHERE d.ctid = ANY (ARRAY(
                  SELECT c.ctid
                    FROM queue_deliveries c
@@ -249,6 +252,7 @@ RETURNS pgcursus_internal.queue_deliveries
 LANGUAGE plpgsql IMMUTABLE
 AS $$
 BEGIN
+  _row.job_id := NULL;
   _row.key := NULL;
   _row.payload := NULL;
   _row.event_type := NULL;
