@@ -41,6 +41,12 @@ CREATE TYPE commit_status AS ENUM (
   'busy'
 );
 
+CREATE TYPE key_state AS ENUM (
+  'active',
+  'backoff',
+  'blocked'
+);
+
 CREATE TYPE kv_change_status AS ENUM (
   'applied',
   'no_bucket',
@@ -1698,8 +1704,6 @@ CREATE TABLE queue_changes (
   available_at timestamp with time zone,
   -- A key that may have another first job.
   order_key bytea,
-  -- A prefetched job of that key was removed.
-  was_prefetched boolean NOT NULL DEFAULT false,
   -- Keeps inserts from conflicting.
   id uuid NOT NULL DEFAULT gen_random_uuid(),
   CONSTRAINT queue_changes_pkey PRIMARY KEY (log_id, partition, group_id, xid, id)
@@ -1740,15 +1744,15 @@ CREATE TABLE queue_deliveries (
   last_error text,
   -- The records were acquired at read_uncommitted, so their transaction may be open or aborted.
   is_uncommitted boolean NOT NULL DEFAULT false,
-  -- The row has one job, which no worker has received yet; see prefetch_jobs().
+  -- No worker has received the jobs yet. Only a blocked row has several.
   is_prefetched boolean NOT NULL DEFAULT false,
-  -- Prefetched jobs: the size of the record.
+  -- Prefetched jobs: the approximate size of a record.
   byte_count integer,
   -- Prefetched jobs: the column id of take().
   job_id bigint,
   -- Prefetched jobs: the column timestamp of take().
   created_at timestamp with time zone,
-  -- Ordered queues: see order_key_of(). Such a row has one job, and no copy of its record.
+  -- Keyed queues: see order_key_of(). Such a row has no copy of its record, and only one job unless it is blocked.
   order_key bytea,
   -- Prefetched jobs: a copy of the record key.
   key bytea,
@@ -1762,7 +1766,7 @@ CREATE TABLE queue_deliveries (
   headers jsonb,
   -- available_at comes from postpone(), not from a failure.
   is_postponed boolean NOT NULL DEFAULT false,
-  -- Ordered queues: the job is not the first of its key; see mark_blocked_jobs(). A leased job is never marked.
+  -- Keyed queues: the jobs wait for others of their key; see mark_blocked_jobs(). A leased job is never marked.
   is_blocked boolean NOT NULL DEFAULT false,
   -- When the holder received the jobs. NULL without a holder, or if the queue had no history then.
   leased_at timestamp with time zone,
@@ -1770,7 +1774,12 @@ CREATE TABLE queue_deliveries (
 ) WITH (fillfactor=70, vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 CREATE INDEX queue_deliveries_available ON queue_deliveries ((log_id + 0), (partition + 0), (group_id + 0), is_prefetched, available_at, (first_offset + 0)) WHERE leased_until IS NULL AND NOT is_blocked;
 CREATE INDEX queue_deliveries_leased ON queue_deliveries (log_id, partition, group_id, leased_until) WHERE isfinite(leased_until);
-CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, is_blocked, (first_offset + 0)) WHERE order_key IS NOT NULL;
+CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, (
+CASE
+    WHEN is_blocked THEN 'blocked'::key_state
+    WHEN available_at > '-infinity'::timestamp with time zone THEN 'backoff'::key_state
+    ELSE 'active'::key_state
+END), (first_offset + 0)) WHERE order_key IS NOT NULL;
 CREATE INDEX queue_deliveries_postponed ON queue_deliveries (log_id, partition, group_id, (first_offset + 0)) WHERE is_postponed;
 
 -- Queues whose unsettled jobs are holding back the cleanup of a partition; see hold_for_queues().
@@ -1814,8 +1823,6 @@ CREATE TABLE queue_positions (
   window_until timestamp with time zone,
   -- No row whose order_key is not in key_floors has a lower offset. NULL: no row is blocked.
   keyed_from bigint,
-  -- Ordered queues: the approximate number of prefetched jobs, which acquire_records() limits.
-  prefetched_count bigint NOT NULL DEFAULT 0,
   -- Includes the offsets that the queue has passed without settling them: at its start, or in an offset reset.
   skipped int8multirange NOT NULL DEFAULT '{}'::int8multirange,
   -- Only redriven rows of queue_deliveries have a lower offset.
@@ -1836,11 +1843,19 @@ CREATE TABLE queue_positions (
   tighten_after bigint NOT NULL DEFAULT 0,
   -- It also does so whenever it runs after this time.
   tighten_at timestamp with time zone NOT NULL DEFAULT '-infinity'::timestamp with time zone,
-  -- The queue is ordered, and every row has an order_key.
+  -- There is a key_limit, and every row has an order_key.
   is_keyed boolean NOT NULL DEFAULT false,
   -- The order keys, in hexadecimal, that keyed_from has left behind, each with an offset below which it has no
   -- row.
   key_floors jsonb NOT NULL DEFAULT '{}'::jsonb,
+  -- The jobs of one key that may be active; 1 if is_ordered. NULL: any number.
+  key_limit integer,
+  -- Only the first unsettled job of a key may run.
+  is_ordered boolean NOT NULL DEFAULT false,
+  -- As prefetched_offsets, for the rows that have been unblocked during this round; see start_round().
+  next_prefetched_offsets int8multirange NOT NULL DEFAULT '{}'::int8multirange,
+  -- Likewise for returned_offsets.
+  next_returned_offsets int8multirange NOT NULL DEFAULT '{}'::int8multirange,
   CONSTRAINT queue_positions_pkey PRIMARY KEY (log_id, partition, group_id, version),
   CONSTRAINT queue_positions_next_offset_check CHECK (next_offset >= 0)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
@@ -2186,8 +2201,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_103 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_103)
+  version_104 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_104)
 );
 
 -- Applied migrations. The greatest version is the schema version.

@@ -4,7 +4,7 @@ BEGIN;
 \ir ../queue_helpers.sql
 SELECT no_plan();
 SET client_min_messages = error;
-SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,s,r,hot}'::text[]) t \g /dev/null
+SELECT pg_temp.create_topic(t, 1) FROM unnest('{t,s,r}'::text[]) t \g /dev/null
 SELECT configure_queue('g', ordered => true, max_attempts => 3) \g /dev/null
 SELECT pg_temp.publish('t', 'a1 a2 b1 _1 _2 a3 b2 a4 a5'), relay_outbox() \g /dev/null
 
@@ -52,15 +52,6 @@ SELECT is(pg_temp.take('g', 'r'), 'f2', 'which_follows_it');
 SELECT keep_jobs(g.group_id, t.log_id, 0, 3, now()), expire_copied_deliveries(g.group_id, t.log_id, 0, '{0,1,2}')
   FROM group_definitions g, topic_definition('r') t WHERE g.name = 'g' \g /dev/null
 SELECT is(pg_temp.take('g', 'r'), 'f4', 'jobs_that_max_hold_ends_unblock_their_key');
-
--- The limit on blocked jobs
-SELECT publish_batch_now('hot', array_fill('h'::text, '{1000}'), array_fill('h'::text, '{1000}')) FROM generate_series(1, 10) \g /dev/null
-SELECT pg_temp.publish('hot', 'x1 h1 h2'), relay_outbox() \g /dev/null
-SELECT is(pg_temp.take('g', 'hot'), 'h x1', 'other_keys_pass_9999_blocked_jobs');
-SELECT pg_temp.publish('hot', 'y1'), relay_outbox() \g /dev/null
-SELECT is(pg_temp.take('g', 'hot'), '', 'but_not_10001');
-SELECT cancel_job('g', 'hot', pg_temp.id('h1')), pg_temp.acknowledge('g', 'h') \g /dev/null
-SELECT is(pg_temp.take('g', 'hot'), 'h y1', 'they_continue_when_there_are_fewer');
 
 SELECT is(set_group_configs('g', '{"share.isolation.level": "read_uncommitted"}', false, false),
           'share.ordered requires share.isolation.level=read_committed', 'uncommitted_records_cannot_be_ordered');

@@ -160,9 +160,11 @@ BEGIN
   _position.backoff_ends := '{}';
   _position.tighten_after := 16;
   _position.tighten_at := '-infinity';
-  _position.prefetched_count := 0;
   _position.is_keyed := false;
   _position.key_floors := '{}';
+  _position.is_ordered := false;
+  _position.next_prefetched_offsets := '{}';
+  _position.next_returned_offsets := '{}';
   RETURN _position;
 END
 $$;
@@ -172,7 +174,7 @@ $$;
 -- Tables:    queue_positions (written).
 --
 -- Every version has a copy of the bounds, so their size is limited. Leases get the most ranges, because they can stay for
--- long, with many settled jobs between them. The caller holds lock_queue_partition() or lock_group().
+-- long, with many settled jobs between them. So can the backlogs of keys. The caller holds lock_queue_partition() or lock_group().
 CREATE OR REPLACE FUNCTION pgcursus_internal.store_queue_position(_position pgcursus_internal.queue_positions)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
@@ -185,7 +187,9 @@ BEGIN
   END IF;
   IF pg_column_size(_position) > 1000 THEN
     _position.leased_offsets := limit_ranges(_position.leased_offsets, 128);
-    _position.prefetched_offsets := limit_ranges(_position.prefetched_offsets, 16);
+    _position.prefetched_offsets := limit_ranges(_position.prefetched_offsets, 64);
+    _position.next_prefetched_offsets := limit_ranges(_position.next_prefetched_offsets, 64);
+    _position.next_returned_offsets := limit_ranges(_position.next_returned_offsets, 16);
     _position.returned_offsets := limit_ranges(_position.returned_offsets, 16);
     _position.backoff_ends := limit_ranges(_position.backoff_ends, 16);
   END IF;

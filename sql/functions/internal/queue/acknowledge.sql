@@ -15,7 +15,7 @@
 -- Invariants
 --   * All receipts of a call take effect, or none does.
 --   * An expired lease stays valid until another worker has received the job, because the row keeps its holder until then.
---   * A returned job is inserted with insert_delivery(), and a job of an ordered queue leaves a note when it is deleted. The
+--   * A returned job is inserted with insert_delivery(), and a job of a keyed queue leaves a note when it is deleted. The
 --     bounds depend on both (queue/bounds.sql).
 --   * The group's lock is held in shared mode, which excludes an offset reset. An extension does not wait for it
 --     (queue/lease_extensions.sql).
@@ -230,7 +230,7 @@ BEGIN
             FROM unnest(_firsts, _lasts, _outcomes) AS u (first, last, outcome)) s;
   _all := _request.held + _request.done;
   LOOP
-    _rows := ARRAY(  -- by range, because the jobs of an ordered queue can be far apart
+    _rows := ARRAY(  -- by range, because the jobs of a keyed queue can be far apart
       SELECT DISTINCT ON (l.first_offset) l.delivery
         FROM unnest(_all) AS u (r)
        CROSS JOIN LATERAL (

@@ -9,10 +9,11 @@
 --   do, and tries their locks. acquire_records() serves one partition. It reads the position once, passes it through these
 --   steps, and stores it once:
 --
---     refresh_position()       expired leases, notes of other transactions, deleted records, a change of order
+--     refresh_position()       expired leases, notes of other transactions, deleted records, a change of the limit per key
 --     lease_returned_jobs()    released, expired and redriven jobs, and those whose backoff has ended
 --     lease_prefetched_jobs()  jobs that have a row, but have never been delivered
 --     claim_next_jobs()        new jobs from the log (queue/job_records.sql)
+--     start_round()            instead, in a keyed queue; then the leases are tried again (queue/key_rounds.sql)
 --     open_window()            the backlog that remains (queue/windows.sql)
 --
 --   A row of queue_deliveries has the jobs that one worker acquired together, so a share consumer's 500 records cost one row.
@@ -321,15 +322,15 @@ AS $$
 #print_strict_params off
 #variable_conflict use_column
 DECLARE
-  _max_prefetched CONSTANT int := 10000;  -- so many blocked jobs hold back the partition of an ordered queue
-  _keyed_count    CONSTANT int := 1000;   -- the jobs whose keys an ordered queue reads in one round
-  _keyed_bytes    CONSTANT int := 16777216;
+  _spare_rounds   CONSTANT int := 10;    -- that a keyed queue may spend on blocked jobs; about a fifth of a second
   _leased_at      CONSTANT timestamptz := lease_start(_policy.history_ms);
   _old            queue_positions;
   _new            queue_positions;
   _seen           record;
-  _has_prefetched boolean := true;       -- some of them may be available
+  _has_prefetched boolean;               -- some of them may be available
   _has_new        boolean := true;       -- likewise in the log
+  _rounds         int := 0;
+  _read_to        bigint;
   _withheld       bigint := 0::bigint;   -- the part of _max_count that exceeds the limit on leased records
 BEGIN
   SELECT q.* INTO _old FROM queue_position(_group_id, _work.log_id, _work.partition) q;
@@ -337,8 +338,8 @@ BEGIN
   IF _new.version IS NULL THEN
     RETURN;
   END IF;
-  _new := refresh_position(_new, _work, _policy.is_ordered);
-  IF _policy.is_ordered AND NOT _new.is_keyed THEN
+  _new := refresh_position(_new, _work, _policy);
+  IF _new.key_limit IS NOT NULL AND NOT _new.is_keyed THEN
     _max_count := 0;
   ELSIF _policy.max_leased IS NOT NULL THEN
     SELECT least(_max_count, greatest(_max_count - _policy.max_leased + coalesce(sum(count_offsets(d.offsets)), 0), 0))::bigint
@@ -348,72 +349,77 @@ BEGIN
     _max_count := _max_count - _withheld;
   END IF;
 
-  IF _max_count > 0 AND (NOT isempty(_new.returned_offsets) OR lower(_new.backoff_ends) <= clock_timestamp()) THEN
-    FOR offsets, delivery_count, has_copy, byte_count, room IN
-      SELECT a.* FROM lease_returned_jobs(_new, _holder, _max_count, _max_bytes, _until, _policy, _taken) a
-    LOOP
-      _max_count := room;
-      IF redelivery_limit(delivery_count - 1, 1, _policy) IS NOT NULL THEN
-        _withheld := 0;  -- the whole delivery is limited
+  WHILE _max_count > 0 LOOP  -- once, unless the queue is keyed
+    IF NOT isempty(_new.returned_offsets) OR lower(_new.backoff_ends) <= clock_timestamp() THEN
+      FOR offsets, delivery_count, has_copy, byte_count, room IN
+        SELECT a.* FROM lease_returned_jobs(_new, _holder, _max_count, _max_bytes, _until, _policy, _taken) a
+      LOOP
+        _max_count := room;
+        IF redelivery_limit(delivery_count - 1, 1, _policy) IS NOT NULL THEN
+          _withheld := 0;  -- the whole delivery is limited
+        END IF;
+        room := room + _withheld;
+        _max_bytes := _max_bytes - byte_count;
+        _taken := _taken + count_offsets(offsets);
+        _new := with_leases(_new, offsets, _until);
+        RETURN NEXT;
+      END LOOP;
+      IF NOT isempty(_new.returned_offsets) THEN
+        _new.returned_offsets := trim_available(_new, _new.returned_offsets, _is_prefetched => false);
       END IF;
-      room := room + _withheld;
+      IF lower(_new.backoff_ends) <= clock_timestamp() THEN
+        _new.backoff_ends := trim_backoff_ends(_new);
+      END IF;
+      IF _new.is_keyed THEN  -- for the jobs that were dead-lettered or dropped
+        _new := apply_queue_changes(_new);
+      END IF;
+    END IF;
+
+    delivery_count := 1;
+    has_copy := false;
+    _has_prefetched := true;
+    WHILE _max_count > 0 AND _max_bytes > 0 LOOP  -- prefetched jobs, and then new ones
+      IF _has_prefetched AND NOT isempty(_new.prefetched_offsets) THEN
+        _seen := lease_prefetched_jobs(_new, _work.earliest_offset, _holder, _max_count, _max_bytes, _until, _leased_at);
+        _new.prefetched_offsets := trim_available(_new, _new.prefetched_offsets, _is_prefetched => true);
+        _has_prefetched := false;
+        offsets := _seen.offsets;
+        byte_count := _seen.byte_count;
+      ELSIF _new.is_keyed OR NOT _has_new OR _new.next_offset >= _work.end_offset THEN
+        EXIT;
+      ELSE
+        _seen := claim_next_jobs(_group_id, _work.log_id, _work.partition, _new.next_offset, _work.end_offset, _max_count,
+                                 _max_bytes, _policy.reads_uncommitted);
+        offsets := _seen.offsets;
+        byte_count := _seen.byte_count;
+        INSERT INTO queue_deliveries (
+          log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_uncommitted, leased_at)
+        SELECT _work.log_id, _work.partition, _group_id, lower(r.offsets), 1, _until, _holder, r.offsets,
+               (SELECT count_offsets(_seen.offsets)), _policy.reads_uncommitted, _leased_at
+          FROM delivery_rows(_seen.offsets, _policy.has_row_per_job) r;
+        IF NOT _policy.has_row_per_job THEN
+          _new.widest_row := greatest(_new.widest_row, upper(offsets) - lower(offsets));
+        END IF;
+        _new.next_offset := _seen.next_offset;
+        _has_new := false;
+      END IF;
+      CONTINUE WHEN isempty(offsets);
+      _max_count := _max_count - count_offsets(offsets);
       _max_bytes := _max_bytes - byte_count;
+      room := _max_count + _withheld;
       _new := with_leases(_new, offsets, _until);
+      IF _new.is_keyed THEN  -- the next round may have redeliveries
+        _taken := _taken + count_offsets(offsets);
+      END IF;
       RETURN NEXT;
     END LOOP;
-    IF NOT isempty(_new.returned_offsets) THEN
-      _new.returned_offsets := trim_available(_new, _new.returned_offsets, _is_prefetched => false);
-    END IF;
-    IF lower(_new.backoff_ends) <= clock_timestamp() THEN
-      _new.backoff_ends := trim_backoff_ends(_new);
-    END IF;
-    IF _new.is_keyed THEN  -- for the jobs that were dead-lettered or dropped
-      _new := apply_queue_changes(_new, true);
-    END IF;
-  END IF;
 
-  delivery_count := 1;
-  has_copy := false;
-  -- Each round delivers prefetched jobs, or else new ones. An ordered queue must prefetch those, to learn their keys.
-  WHILE _max_count > 0 AND _max_bytes > 0 LOOP
-    offsets := '{}';
-    IF _has_prefetched AND NOT isempty(_new.prefetched_offsets) THEN
-      _seen := lease_prefetched_jobs(_new, _work.earliest_offset, _holder, _max_count, _max_bytes, _until, _leased_at);
-      offsets := _seen.offsets;
-      byte_count := _seen.byte_count;
-      _new.prefetched_offsets := trim_available(_new, _new.prefetched_offsets, _is_prefetched => true);
-      _new.prefetched_count := greatest(_new.prefetched_count - count_offsets(offsets), 0);
-      _has_prefetched := false;
-    ELSIF NOT _has_new OR _new.next_offset >= _work.end_offset OR (_policy.is_ordered AND _new.prefetched_count >= _max_prefetched) THEN
-      EXIT;
-    ELSIF _policy.is_ordered THEN
-      _seen := claim_next_jobs(_group_id, _work.log_id, _work.partition, _new.next_offset, _work.end_offset,
-                               _keyed_count, _keyed_bytes);
-      _has_new := _seen.next_offset > _new.next_offset;  -- otherwise an open transaction or cancellation is in the way
-      _new := prefetch_jobs(_new, _seen.offsets, _seen.next_offset, _is_ordered => true);
-      _has_prefetched := _has_new;
-    ELSE
-      _seen := claim_next_jobs(_group_id, _work.log_id, _work.partition, _new.next_offset, _work.end_offset, _max_count,
-                               _max_bytes, _policy.reads_uncommitted);
-      offsets := _seen.offsets;
-      byte_count := _seen.byte_count;
-      INSERT INTO queue_deliveries (
-        log_id, partition, group_id, first_offset, delivery_count, leased_until, holder, offsets, batch_size, is_uncommitted, leased_at)
-      SELECT _work.log_id, _work.partition, _group_id, lower(r.offsets), 1, _until, _holder, r.offsets,
-             (SELECT count_offsets(_seen.offsets)), _policy.reads_uncommitted, _leased_at
-        FROM delivery_rows(_seen.offsets, _policy.has_row_per_job) r;
-      IF NOT _policy.has_row_per_job THEN
-        _new.widest_row := greatest(_new.widest_row, upper(offsets) - lower(offsets));
-      END IF;
-      _new.next_offset := _seen.next_offset;
-      _has_new := false;
-    END IF;
-    CONTINUE WHEN isempty(offsets);
-    _max_count := _max_count - count_offsets(offsets);
-    _max_bytes := _max_bytes - byte_count;
-    room := _max_count + _withheld;
-    _new := with_leases(_new, offsets, _until);
-    RETURN NEXT;
+    EXIT WHEN NOT _new.is_keyed;
+    EXIT WHEN _max_count <= 0 OR _max_bytes <= 0 OR _rounds >= _spare_rounds + _taken / round_rows();
+    EXIT WHEN isempty(_new.next_prefetched_offsets + _new.next_returned_offsets) AND _new.next_offset IN (_read_to, _work.end_offset);
+    _rounds := _rounds + 1;
+    _read_to := _new.next_offset;
+    _new := start_round(_new, _work.end_offset);
   END LOOP;
 
   IF room = 0 AND _policy.window_batch IS NOT NULL THEN  -- the delivery is full, so more jobs may be waiting
@@ -473,19 +479,19 @@ BEGIN
     END IF;
     RAISE EXCEPTION USING ERRCODE = 'object_not_in_prerequisite_state', MESSAGE = _reason, HINT = _hint;
   END IF;
-  RETURN apply_queue_changes(first_queue_position(_group_id, _log_id, _partition, _offset), false);  -- for redriven jobs
+  RETURN apply_queue_changes(first_queue_position(_group_id, _log_id, _partition, _offset));  -- for redriven jobs
 END
 $$;
 
 -- refresh_position (private): brings a queue's position up to date with expired leases, deleted records and other transactions.
 --
--- Arguments: _position  as it is stored; _work  from queue_work(); _is_ordered  from queue_policy().
+-- Arguments: _position  as it is stored; _work  from queue_work(); _policy  from queue_policy().
 -- Returns:   the new position, which the caller must store.
 -- Tables:    as the functions that it calls.
 --
 -- A queue that keeps up needs none of the steps for most jobs. The caller holds lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.refresh_position(
-  _position pgcursus_internal.queue_positions, _work pgcursus_internal.partition_work, _is_ordered boolean)
+  _position pgcursus_internal.queue_positions, _work pgcursus_internal.partition_work, _policy pgcursus_internal.queue_settings)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -494,17 +500,15 @@ BEGIN
     _position := after_clock_step(_position);
   END IF;
   IF _position.next_expiry <= clock_timestamp() OR _position.tighten_after <= 0 THEN
-    _position := apply_queue_changes(check_leases(_position), _is_ordered);
+    _position := apply_queue_changes(check_leases(_position));
   ELSIF _work.reason NOT IN ('jobs', 'one_job') THEN
-    _position := apply_queue_changes(_position, _is_ordered);
+    _position := apply_queue_changes(_position);
   END IF;
-  IF least(lower(_position.prefetched_offsets), _position.next_offset) < _work.earliest_offset THEN
-    _position := apply_queue_changes(skip_deleted_jobs(_position, _work.earliest_offset), _is_ordered);
+  IF least(lower(_position.prefetched_offsets), lower(_position.next_prefetched_offsets), _position.next_offset) < _work.earliest_offset THEN
+    _position := apply_queue_changes(skip_deleted_jobs(_position, _work.earliest_offset));
   END IF;
-  IF _is_ordered AND _position.is_keyed THEN
-    _position := raise_keyed_from(_position);
-  ELSIF _is_ordered OR _position.keyed_from IS NOT NULL THEN
-    _position := change_order(_position, _is_ordered);
+  IF key_limit_of(_policy) IS NOT NULL OR _position.keyed_from IS NOT NULL THEN
+    _position := refresh_keys(_position, _policy);
   END IF;
   RETURN _position;
 END
@@ -513,7 +517,7 @@ $$;
 -- skip_deleted_jobs (private): moves a queue's position to the log start offset, and drops the prefetched jobs below it.
 --
 -- Returns:   the new position, which the caller must store.
--- Tables:    as remove_delivery().
+-- Tables:    as drop_from_delivery().
 --
 -- DeleteRecords is how an administrator purges a queue. A job that a worker has locked stays for the next call. The
 -- caller holds lock_queue_partition().
@@ -528,7 +532,7 @@ DECLARE
   _row     queue_deliveries;
 BEGIN
   FOR _row IN SELECT d.* FROM lock_deliveries(_position, _deleted) d WHERE d.is_prefetched LOOP
-    PERFORM remove_delivery(_row);
+    PERFORM drop_from_delivery(_row, int8multirange(int8range(NULL, _earliest)));
     _first := least(_first, _row.first_offset);
   END LOOP;
   IF _first IS NOT NULL THEN
@@ -537,6 +541,7 @@ BEGIN
       _position.partition, topic_of_log(_position.log_id);
   END IF;
   _position.prefetched_offsets := trim_available(_position, _position.prefetched_offsets, _is_prefetched => true);
+  _position.next_prefetched_offsets := trim_available(_position, _position.next_prefetched_offsets, _is_prefetched => true);
   _position.next_offset := greatest(_position.next_offset, _earliest);
   RETURN _position;
 END
@@ -587,7 +592,8 @@ BEGIN
            FOR UPDATE SKIP LOCKED) d
      UNION ALL
     SELECT d.*
-      FROM unnest(_position.backoff_ends * multirange(tstzrange(NULL, _now, '(]'))) AS u (r)
+      FROM unnest(CASE WHEN _position.is_ordered OR NOT _position.is_keyed  -- otherwise see block_due_jobs()
+                       THEN _position.backoff_ends * multirange(tstzrange(NULL, _now, '(]')) END) AS u (r)
      CROSS JOIN LATERAL (
         SELECT o.*
           FROM queue_deliveries o
@@ -598,7 +604,7 @@ BEGIN
   LOOP
     EXIT WHEN _max_count <= 0 OR _max_bytes <= 0;
     IF _position.is_keyed THEN
-      CONTINUE WHEN EXISTS (SELECT FROM key_blockers(_position, _row.order_key, _row.first_offset));
+      CONTINUE WHEN (SELECT a.job_count FROM jobs_ahead(_position, _row.order_key, _row.first_offset) a) >= _position.key_limit;
     END IF;
     IF _row.is_uncommitted AND NOT _policy.reads_uncommitted THEN
       -- After such a switch, the row waits for the outcome of its transactions.
@@ -726,8 +732,8 @@ $$;
 -- Returns:   offsets, byte_count  of the jobs.
 -- Tables:    queue_deliveries (written).
 --
--- The marks only shorten the search; key_blockers() decides. The caller holds lock_queue_partition(), so no two workers
--- lease jobs of one key.
+-- The marks only shorten the search; jobs_ahead() decides. The caller holds lock_queue_partition(), so no other worker
+-- leases jobs of these keys.
 CREATE OR REPLACE FUNCTION pgcursus_internal.lease_prefetched_jobs(
   _position pgcursus_internal.queue_positions, _earliest bigint, _holder text, _max_count bigint, _max_bytes bigint,
   _until timestamptz, _leased_at timestamptz, OUT offsets int8multirange, OUT byte_count bigint)
@@ -749,7 +755,8 @@ BEGIN
                          AND o.group_id + 0 = _position.group_id
                          AND o.leased_until IS NULL AND NOT o.is_blocked AND o.is_prefetched AND o.available_at = '-infinity'
                          AND o.first_offset + 0 >= lower(u.r) AND o.first_offset + 0 < upper(u.r)
-                         AND NOT (_position.is_keyed AND EXISTS (SELECT FROM key_blockers(_position, o.order_key, o.first_offset)))
+                         AND (NOT _position.is_keyed
+                              OR (SELECT a.job_count FROM jobs_ahead(_position, o.order_key, o.first_offset) a) < _position.key_limit)
                        ORDER BY o.first_offset + 0
                        LIMIT _max_count
                          FOR UPDATE SKIP LOCKED) d
@@ -821,13 +828,16 @@ AS $$
            END,
            CASE WHEN _end_offset > q.next_offset + 1 OR NOT isempty(q.prefetched_offsets)
                   OR q.tighten_after < -64  -- after a large delivery, the bounds do not wait for the next job
-                  OR (q.keyed_from IS NOT NULL AND NOT (coalesce(_policy, pgcursus_internal.policy_of_queue(_group_id))).is_ordered)
+                  OR (q.keyed_from IS NOT NULL
+                      AND (NOT isempty(q.next_prefetched_offsets + q.next_returned_offsets)
+                           OR pgcursus_internal.has_other_key_limit(q.key_limit, q.is_ordered,
+                                                                    coalesce(_policy, pgcursus_internal.policy_of_queue(_group_id)))))
                 THEN 'jobs'::pgcursus_internal.work_reason
                 WHEN _end_offset > q.next_offset THEN 'one_job'
            END),
          least(q.next_expiry, lower(q.backoff_ends),
                -- A job is unblocked without a notification.
-               CASE WHEN q.prefetched_count > 0 OR (q.is_keyed AND NOT isempty(q.leased_offsets)) THEN _now + interval '100 ms' END)
+               CASE WHEN q.is_keyed AND NOT (isempty(q.leased_offsets) AND isempty(q.backoff_ends)) THEN _now + interval '100 ms' END)
     FROM pgcursus_internal.queue_positions q
    WHERE q.log_id = _log_id AND q.partition = _partition AND q.group_id = _group_id
    ORDER BY q.version DESC

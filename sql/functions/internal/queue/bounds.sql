@@ -18,10 +18,11 @@
 --
 --     the row is                              its bound
 --     leased                                  leased_offsets; next_expiry says when to look for expired leases
---     prefetched                              prefetched_offsets; in an unordered queue also leased_offsets
+--     prefetched                              prefetched_offsets; unless the queue is keyed, also leased_offsets
 --     returned: released, expired, redriven   returned_offsets
 --     in a backoff                            backoff_ends, a set of times
---     blocked by an earlier job of its key    keyed_from and key_floors; see queue/ordering.sql
+--     blocked by other jobs of its key        keyed_from and key_floors; see queue/ordering.sql
+--     unblocked during this round             next_prefetched_offsets or next_returned_offsets; see queue/key_rounds.sql
 --
 --   A bound that is too wide costs time. A bound that is too narrow hides a job for ever, without an error. Three rules prevent
 --   that:
@@ -45,8 +46,9 @@
 --
 --     * Each extend(), retry or postponement of one job leaves an index entry at that job's offset.
 --     * The bounds have a limited number of ranges (limit_ranges()) and of key_floors. Beyond that, they include settled jobs.
---     * When the oldest unsettled job finishes, one call moves rows_from past the jobs that have finished since. In an ordered
---       queue, a redriven job likewise passes the later jobs of its key.
+--     * When the oldest unsettled job finishes, one call moves rows_from past the jobs that have finished since. In a keyed
+--       queue, a redriven or retried job likewise passes the later jobs of its key. So do the other jobs of a key while one of
+--       them is running.
 --     * A cancelled backoff can stay within backoff_ends until its end. Only the views and the metrics read that far.
 --
 --   If the clock is set back, after_clock_step() discards the times that the position has planned.
@@ -125,12 +127,12 @@ $$;
 
 -- apply_queue_changes: deletes a queue's rows of queue_changes in a partition, and widens its bounds to include them.
 --
--- Arguments: _position  the queue's position; _is_ordered  from queue_policy().
+-- Arguments: _position  the queue's position.
 -- Returns:   the new position, which the caller must store.
 -- Tables:    queue_changes (written), and as mark_blocked_jobs().
 --
 -- The caller holds lock_queue_partition().
-CREATE OR REPLACE FUNCTION pgcursus_internal.apply_queue_changes(_position pgcursus_internal.queue_positions, _is_ordered boolean)
+CREATE OR REPLACE FUNCTION pgcursus_internal.apply_queue_changes(_position pgcursus_internal.queue_positions)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
@@ -149,8 +151,7 @@ BEGIN
          max(upper(c.span)) AS end_offset, max(upper(c.span) - lower(c.span)) AS widest_row,
          coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS returned_offsets,
          coalesce(range_agg(backoff_end(c.available_at)), '{}') AS backoff_ends,
-         array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys,
-         count(*) FILTER (WHERE c.was_prefetched) AS prefetched_count
+         array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys
     INTO _changes
     FROM changes c;
   _position.changes_horizon := _changes.horizon;
@@ -159,9 +160,8 @@ BEGIN
   _position.widest_row := greatest(_position.widest_row, _changes.widest_row);
   _position.returned_offsets := _position.returned_offsets + _changes.returned_offsets;
   _position.backoff_ends := _position.backoff_ends + _changes.backoff_ends;
-  _position.prefetched_count := greatest(_position.prefetched_count - _changes.prefetched_count, 0);
   IF _changes.order_keys IS NOT NULL AND _position.keyed_from IS NOT NULL THEN
-    RETURN mark_blocked_jobs(_position, _changes.order_keys, _is_ordered);
+    RETURN mark_blocked_jobs(_position, _changes.order_keys);
   END IF;
   RETURN _position;
 END
@@ -208,7 +208,7 @@ $$;
 --
 -- Tables:    queue_deliveries, queue_changes (written).
 --
--- In an ordered queue, the next job of the key would stay blocked without the row in queue_changes. The caller cannot
+-- In a keyed queue, the next job of the key would stay blocked without the row in queue_changes. The caller cannot
 -- unblock that job itself: its snapshot may not have it, and it does not hold the partition's lock.
 CREATE OR REPLACE FUNCTION pgcursus_internal.remove_delivery(_row pgcursus_internal.queue_deliveries)
 RETURNS void
@@ -218,8 +218,7 @@ BEGIN
   DELETE FROM queue_deliveries d
    WHERE d.log_id = _row.log_id AND d.partition = _row.partition AND d.group_id = _row.group_id AND d.first_offset = _row.first_offset;
   IF _row.order_key IS NOT NULL THEN
-    INSERT INTO queue_changes (log_id, partition, group_id, order_key, was_prefetched)
-    VALUES (_row.log_id, _row.partition, _row.group_id, _row.order_key, _row.is_prefetched);
+    INSERT INTO queue_changes (log_id, partition, group_id, order_key) VALUES (_row.log_id, _row.partition, _row.group_id, _row.order_key);
   END IF;
 END
 $$;
@@ -353,7 +352,7 @@ BEGIN
   IF NOT isempty(_position.backoff_ends) THEN  -- for the jobs that were cancelled
     _position.backoff_ends := trim_backoff_ends(_position);
   END IF;
-  IF isempty(_position.returned_offsets) AND isempty(_position.backoff_ends) THEN
+  IF isempty(_position.returned_offsets) AND isempty(_position.backoff_ends) AND _position.keyed_from IS NULL THEN
     _position.widest_row := _leases.widest_row;
   END IF;
 

@@ -33,23 +33,25 @@ $$;
 
 -- deliveries_within: returns all rows of queue_deliveries of a queue's partition, by the bounds of its position.
 --
--- Arguments: _position  as it is stored in the statement's snapshot, or as the holder of the partition's lock has changed it.
+-- Arguments: _position  as it is stored in the statement's snapshot, or as the holder of the partition's lock has changed it;
+--            _with_blocked  false omits the blocked rows, which can be many.
 -- Tables:    queue_deliveries, queue_changes (read).
 --
 -- A blocked row is found by its key, which has a row that is not blocked, or a change. There is no SET clause, so that it
 -- can be inlined.
-CREATE OR REPLACE FUNCTION pgcursus_internal.deliveries_within(_position pgcursus_internal.queue_positions)
+CREATE OR REPLACE FUNCTION pgcursus_internal.deliveries_within(_position pgcursus_internal.queue_positions, _with_blocked boolean DEFAULT true)
 RETURNS SETOF pgcursus_internal.queue_deliveries
 LANGUAGE sql STABLE ROWS 10
 AS $$
   WITH bounds AS MATERIALIZED (
-    SELECT _position.returned_offsets + coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS returned_offsets,
+    SELECT _position.returned_offsets + _position.next_returned_offsets
+             + coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS returned_offsets,
            _position.backoff_ends + coalesce(range_agg(pgcursus_internal.backoff_end(c.available_at)), '{}') AS backoff_ends,
            array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys
       FROM pgcursus_internal.pending_changes(_position.group_id, _position.log_id, _position.partition, _position.changes_horizon) c
   ), unblocked AS NOT MATERIALIZED (
     SELECT d.*
-      FROM pgcursus_internal.deliveries_in(_position, _position.leased_offsets + _position.prefetched_offsets) d
+      FROM pgcursus_internal.deliveries_in(_position, _position.leased_offsets + _position.prefetched_offsets + _position.next_prefetched_offsets) d
      WHERE (d.leased_until IS NOT NULL OR d.is_prefetched) AND NOT d.is_blocked
      UNION ALL
     SELECT d.* FROM bounds b, pgcursus_internal.available_in(_position, b.returned_offsets, false) d
@@ -63,10 +65,10 @@ AS $$
    CROSS JOIN LATERAL (
       SELECT o.*
         FROM pgcursus_internal.queue_deliveries o
-       WHERE o.order_key = k.order_key AND o.is_blocked
+       WHERE o.order_key = k.order_key AND pgcursus_internal.key_state_of(o.is_blocked, o.available_at) = 'blocked'
          AND o.first_offset + 0 >= pgcursus_internal.key_floor(_position, k.order_key) AND o.first_offset + 0 < _position.next_offset
       OFFSET 0) d
-   WHERE _position.keyed_from IS NOT NULL
+   WHERE _with_blocked AND _position.keyed_from IS NOT NULL
 $$;
 
 -- deliveries_in: returns the rows of queue_deliveries that begin at some offsets of a queue's partition.

@@ -283,7 +283,7 @@ BEGIN
   -- Lookups by offset do not read queue_changes, and the rows may be wider than any other.
   SELECT q.* INTO _position FROM queue_position(_group_id, _log_id, _partition) q;
   IF FOUND THEN
-    _position := apply_queue_changes(_position, _position.is_keyed);
+    _position := apply_queue_changes(_position);
     _position.is_keyed := false;
     PERFORM store_queue_position(_position);
   END IF;

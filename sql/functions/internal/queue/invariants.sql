@@ -15,7 +15,7 @@
 --     returned    NULL          false          -infinity     any
 --     backoff     NULL          false          a time        any
 --
---   In an ordered queue, a row in any state but `leased` can also be blocked.
+--   In a keyed queue, a row in any state but `leased` can also be blocked.
 --
 -- Invariants
 --   * The rules hold in every snapshot, so the functions take no lock.
@@ -99,8 +99,10 @@ BEGIN
                 WHEN d.available_at = '-infinity' THEN 'returned' ELSE 'backoff' END AS state,
            max(upper(d.offsets)) OVER (PARTITION BY d.log_id, d.partition, d.group_id ORDER BY d.first_offset
                                        ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS previous_end,
-           bool_and(d.is_blocked) OVER (PARTITION BY d.log_id, d.partition, d.group_id, d.order_key) AS is_key_blocked
+           key_state_of(d.is_blocked, d.available_at) AS key_state,
+           bool_or(NOT d.is_blocked) OVER of_key AS has_unblocked, bool_or(NOT d.is_blocked AND d.available_at = '-infinity') OVER of_key AS has_active
       FROM queue_deliveries d
+    WINDOW of_key AS (PARTITION BY d.log_id, d.partition, d.group_id, d.order_key)
   )
   SELECT d.log_id, d.partition, d.group_id, d.first_offset, r.invariant
     FROM deliveries d
@@ -109,8 +111,10 @@ BEGIN
    CROSS JOIN LATERAL (VALUES
       ('a delivery has offsets, and none below first_offset', true, lower(d.offsets) >= d.first_offset),
       ('no delivery begins within another', d.previous_end IS NOT NULL, d.first_offset >= d.previous_end),
-      ('a prefetched delivery has one job, which no worker has received', d.state = 'prefetched',
-       d.leased_until IS NULL AND d.available_at = '-infinity' AND d.delivery_count = 0 AND upper(d.offsets) = d.first_offset + 1),
+      ('a prefetched delivery has jobs that no worker has received, and only one unless it is blocked', d.state = 'prefetched',
+       d.leased_until IS NULL AND d.available_at = '-infinity' AND d.delivery_count = 0 AND (d.is_blocked OR upper(d.offsets) = d.first_offset + 1)),
+      ('a keyed delivery has one job, unless it is blocked and has never run', d.order_key IS NOT NULL,
+       d.offsets = first_offset_of(d.offsets) OR (d.is_blocked AND d.delivery_count = 0)),
       ('a leased delivery has a holder and an attempt, and is not blocked', d.state = 'leased',
        d.holder IS NOT NULL AND d.delivery_count >= 1 AND NOT d.is_blocked),
       ('an attempt that has not ended has a holder', d.leased_at IS NOT NULL, d.holder IS NOT NULL),
@@ -122,9 +126,10 @@ BEGIN
 
       ('a leased delivery is in leased_offsets', d.state = 'leased', d.first_offset <@ p.leased_offsets AND d.offsets <@ p.leased_offsets),
       ('a job of a window is in leased_offsets', d.state = 'prefetched' AND d.order_key IS NULL, d.first_offset <@ p.leased_offsets),
-      ('a prefetched delivery is in prefetched_offsets', d.state = 'prefetched' AND NOT d.is_blocked, d.first_offset <@ p.prefetched_offsets),
+      ('a prefetched delivery is in prefetched_offsets', d.state = 'prefetched' AND NOT d.is_blocked,
+       d.first_offset <@ (p.prefetched_offsets + p.next_prefetched_offsets)),
       ('a returned delivery is in returned_offsets, or has a note', d.state = 'returned' AND NOT d.is_blocked,
-       d.first_offset <@ (p.returned_offsets + k.noted_returns)),
+       d.first_offset <@ (p.returned_offsets + p.next_returned_offsets + k.noted_returns)),
       ('the end of a backoff is in backoff_ends, or has a note', d.state = 'backoff' AND NOT d.is_blocked,
        d.available_at <@ (p.backoff_ends + k.noted_backoffs)),
       ('a delivery is below next_offset', NOT p.has_note, upper(d.offsets) <= p.next_offset),
@@ -133,8 +138,11 @@ BEGIN
       ('no lease expires before next_expiry, unless a check follows', d.state = 'leased',
        d.leased_until >= p.next_expiry OR p.next_expiry <= p.moved_at + lease_check_interval()),
 
-      ('a blocked key has a delivery that is not blocked, or a note', d.is_key_blocked, d.order_key = ANY (k.noted_keys)),
-      ('a delivery is at or above the floor of its key', d.is_blocked OR p.is_keyed AND NOT p.has_note,
+      ('a blocked key has a delivery that is not blocked, or a note', d.is_blocked AND NOT d.has_unblocked, d.order_key = ANY (k.noted_keys)),
+      ('a backoff blocks its key only in an ordered queue', d.is_blocked AND p.is_keyed AND NOT p.is_ordered AND NOT d.has_active,
+       d.order_key = ANY (k.noted_keys)),
+      ('only a keyed queue has a next round', p.keyed_from IS NULL, isempty(p.next_prefetched_offsets + p.next_returned_offsets)),
+      ('a delivery is at or above the floor of its key', d.is_blocked OR p.is_keyed AND NOT p.has_note AND d.key_state = ANY (counted_states(k.position)),
        d.first_offset >= key_floor(k.position, d.order_key))
     ) AS r (invariant, applies, holds)
    WHERE r.applies AND r.holds IS NOT TRUE;

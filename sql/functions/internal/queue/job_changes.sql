@@ -224,7 +224,7 @@ BEGIN
     END IF;
     _row := detach_job(_group.group_id, _topic.log_id, _job.partition, _job."offset");
   END LOOP;
-  _row.available_at := '-infinity';
+  _row.available_at := CASE WHEN _row.order_key IS NULL THEN '-infinity' ELSE now() END;  -- a keyed job must not become active here
   PERFORM insert_delivery(_row);
   PERFORM notify_brokers('control', 'group ' || _group.name);  -- wake waiting share consumers
   RETURN true;

@@ -241,12 +241,12 @@ DECLARE
   _first    bigint;
 BEGIN
   IF _state IS DISTINCT FROM 'scheduled' THEN
-    -- These states have no backoff ahead. In an ordered queue, however, a waiting job is found through the job that blocks it.
+    -- These states have no backoff ahead. In a keyed queue, however, a waiting job is found through the job that blocks it.
     IF _state = 'running' OR _state = 'waiting' AND _position.keyed_from IS NULL THEN
       _position.backoff_ends := _position.backoff_ends * tstzmultirange(tstzrange(NULL, _now, '(]'));
     END IF;
     _rows := ARRAY(SELECT d
-                     FROM deliveries_within(_position) d, delivery_state(d, _now) s
+                     FROM deliveries_within(_position, _with_blocked => _state IS DISTINCT FROM 'running') d, delivery_state(d, _now) s
                     WHERE _state IS NULL OR s.state = _state
                     LIMIT CASE WHEN _state IS DISTINCT FROM 'running' THEN _many END);  -- the workers limit the running jobs
     IF cardinality(_rows) < _many OR _state = 'running' THEN

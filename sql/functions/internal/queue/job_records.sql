@@ -232,7 +232,7 @@ BEGIN
      ORDER BY r.record_offset;
   ELSIF upper(_offsets) - lower(_offsets) <= 2 * count_offsets(_offsets) + 100 THEN
     RETURN QUERY SELECT j.* FROM logged_jobs(_log_id, _partition, _offsets) j;
-  ELSE  -- the jobs of an ordered queue can be far apart
+  ELSE  -- the jobs of a keyed queue can be far apart
     FOR _range IN SELECT unnest(_offsets) LOOP
       RETURN QUERY SELECT j.* FROM logged_jobs(_log_id, _partition, int8multirange(_range)) j;
     END LOOP;
@@ -242,10 +242,9 @@ $$;
 
 -- logged_jobs: returns the records of a partition that have the given offsets, in order, with the columns of take().
 --
--- Tables:    record_ids (read), and as batches_between().
+-- Tables:    record_ids (read), and as batch_slices().
 --
--- The view record_rows unnests whole rows, which can have thousands of records. This function unnests only the slice
--- from low to high. There is no SET clause, so that it can be inlined.
+-- There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.logged_jobs(_log_id bigint, _partition int, _offsets int8multirange)
 RETURNS TABLE (
   record_offset bigint, id bigint, key bytea, payload bytea, created_at timestamptz, event_type text, metadata text,
@@ -266,18 +265,34 @@ AS $$
                  unnest(s.aggregate_versions[s.low:s.high]) AS aggregate_version,
                  unnest(s.metadata[s.low:s.high]) AS metadata, unnest(s.headers[s.low:s.high]) AS headers,
                  unnest(s.append_delays[s.low:s.high]) AS delay
-            FROM (SELECT b.base_offset, b.appended_at, b.offset_deltas, b.keys, b.payloads, b.timestamps, b.event_types,
-                         b.schema_versions, b.aggregate_versions, b.metadata, b.headers, b.append_delays,
-                         -- width_bucket() counts the deltas that are not greater than its first argument.
-                         1 + coalesce(width_bucket(lower(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
-                                      least(greatest(lower(_offsets) - b.base_offset, 0), b.record_count))::int AS low,
-                         coalesce(width_bucket(upper(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
-                                  least(upper(_offsets) - b.base_offset, b.record_count))::int AS high
-                    FROM pgcursus_internal.batches_between(_log_id, _partition, lower(_offsets), upper(_offsets), NULL) b
-                  OFFSET 0) s) r  -- OFFSET 0 computes low and high once
+            FROM pgcursus_internal.batch_slices(_log_id, _partition, _offsets) s) r
    CROSS JOIN LATERAL (SELECT r.base_offset + coalesce(r.offset_delta, r.n - 1)) AS o (record_offset)
    CROSS JOIN LATERAL pgcursus_internal.job_id_at(_log_id, _partition, o.record_offset) j
    WHERE _offsets @> o.record_offset
+$$;
+
+-- batch_slices: returns the stored rows that may have some offsets, each with the subscripts of those records, from low to high.
+--
+-- Tables:    as batches_between().
+--
+-- The view record_rows unnests whole rows, which can have thousands of records. A caller of this function unnests only a slice.
+-- There is no SET clause, so that it can be inlined.
+CREATE OR REPLACE FUNCTION pgcursus_internal.batch_slices(_log_id bigint, _partition int, _offsets int8multirange)
+RETURNS TABLE (
+  base_offset bigint, record_count int, byte_count int, appended_at timestamptz, offset_deltas int[], keys bytea[], payloads bytea[],
+  timestamps bigint[], event_types text[], schema_versions bigint[], aggregate_versions bigint[], metadata text[], headers bytea[],
+  append_delays bigint[], low int, high int)
+LANGUAGE sql STABLE
+AS $$
+  SELECT b.base_offset, b.record_count, b.byte_count, b.appended_at, b.offset_deltas, b.keys, b.payloads, b.timestamps, b.event_types,
+         b.schema_versions, b.aggregate_versions, b.metadata, b.headers, b.append_delays,
+         -- width_bucket() counts the deltas that are not greater than its first argument.
+         1 + coalesce(width_bucket(lower(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
+                      least(greatest(lower(_offsets) - b.base_offset, 0), b.record_count))::int,
+         coalesce(width_bucket(upper(_offsets) - 1 - b.base_offset, b.offset_deltas::bigint[]),
+                  least(upper(_offsets) - b.base_offset, b.record_count))::int
+    FROM pgcursus_internal.batches_between(_log_id, _partition, lower(_offsets), upper(_offsets), NULL) b
+  OFFSET 0  -- computes low and high once
 $$;
 
 -- stored_records: returns the records at some offsets of a partition, with their columns as stored.

@@ -58,7 +58,7 @@ BEGIN
     _changed := _changed + 1;
     EXIT WHEN _bytes >= job_chunk_bytes();
   END LOOP;
-  _position := apply_queue_changes(_position, (policy_of_queue(_group_id)).is_ordered);
+  _position := apply_queue_changes(_position);
   _position.prefetched_offsets := trim_available(_position, _position.prefetched_offsets, _is_prefetched => true);
   _position.rows_from := coalesce((SELECT d.first_offset
                                      FROM queue_deliveries d
@@ -257,7 +257,7 @@ BEGIN
     PERFORM dead_letter_records(_row, _row.offsets, concat_ws('; last error: ', 'not settled before retention', _row.last_error));
     _count := _count + count_offsets(_row.offsets);
   END LOOP;
-  PERFORM store_queue_position(apply_queue_changes(_position, (policy_of_queue(_group_id)).is_ordered));
+  PERFORM store_queue_position(apply_queue_changes(_position));
   RETURN _count;
 END
 $$;

@@ -10,7 +10,7 @@
 --   removes the rows under the same locks as a worker. expire_job_states() visits the partitions in job_state_cleanups,
 --   and forget_job_states() deletes their rows of record_ids and job_outcomes.
 --
---   clean_queues() also applies the queue_changes of an idle ordered queue, because they have hashes of keys.
+--   clean_queues() also applies the queue_changes of an idle keyed queue, because they have hashes of keys.
 --
 -- Invariants
 --   * drop_deleted_jobs() skips a partition instead of waiting for the lock of the group or the partition.
@@ -280,7 +280,7 @@ BEGIN
   IF _changed = 0 AND NOT _is_idle THEN
     RETURN _changed;
   END IF;
-  _position := apply_queue_changes(_position, (SELECT p.is_ordered FROM queue_policy(_group) p));
+  _position := apply_queue_changes(_position);
   _position.rows_from := first_delivery_offset(_position);
   PERFORM store_queue_position(_position);
   RETURN _changed + 1;

@@ -247,7 +247,7 @@ BEGIN
   IF FOUND THEN
     RETURN _position;
   END IF;
-  RETURN apply_queue_changes(first_queue_position(_group_id, _log_id, _partition, 0), false);  -- for redriven jobs
+  RETURN apply_queue_changes(first_queue_position(_group_id, _log_id, _partition, 0));  -- for redriven jobs
 END
 $$;
 
