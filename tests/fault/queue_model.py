@@ -3,6 +3,7 @@
 It has only committed state, and knows nothing about positions, windows or the bounds of searches.
 """
 
+import collections
 import dataclasses
 import enum
 import math
@@ -70,10 +71,17 @@ class Job:
     member: str | None = None  # the share consumer that has the lease
     was_rejected: bool = False
     has_old_letter: bool = False  # it was rejected before a reset, which may have revived its dead letter
-    precedes_reset: bool = False  # a reset that skips many ranges of offsets merges them, with the jobs in between
+    history: tuple = ()  # for each ended attempt, its number and the outcomes that it may have
+    result: int | None = None
 
     def changed(self, state, **fields):
         return dataclasses.replace(self, **dict(state=state, until=None, receipt=None, member=None) | fields)
+
+    def ended(self, *outcomes):
+        """The job after the attempt of its lease has ended, if it has one."""
+        if self.state is not State.LEASED:
+            return self
+        return dataclasses.replace(self, history=(*self.history, (self.attempts, outcomes)))
 
 
 class Queue:
@@ -84,6 +92,7 @@ class Queue:
         self.is_ordered = False
         self.is_paused = False
         self.max_running = math.inf
+        self.max_running_per_key = math.inf
 
     def store(self, jobs):
         self.jobs.update((job.id, job) for job in jobs)
@@ -121,6 +130,18 @@ class Queue:
         running = {job.id for job in self.jobs.values() if self.is_running(job)} | {job.id for job in uncommitted}
         assert len(running) <= self.max_running, f"{sorted(running)} run at once, but the limit is {self.max_running}"
 
+    def check_key_limit(self, delivered, uncommitted):
+        """A limit that has just been lowered can be exceeded, but not by the key of a new delivery."""
+        running = {job.id: job for job in self.jobs.values() if self.is_running(job)}
+        running.update((job.id, job) for job in (*delivered, *uncommitted))
+        counts = collections.Counter(job.key for job in running.values())
+        for job in delivered:
+            assert job.key is None or counts[job.key] <= self.max_running_per_key, f"{job} exceeds the limit per key"
+
+    def lost(self, job, outcome):
+        """The job after its lease was taken from the worker. A lease that has ended gives the outcome `expired`."""
+        return job.ended(outcome) if self.is_running(job) else job.ended(outcome, "expired")
+
     def available(self, leases_expired_by):
         """The jobs that a worker must receive if no transaction is open."""
         if self.is_paused:
@@ -128,9 +149,11 @@ class Queue:
         now, jobs = self.clock.now(), self.unsettled()
         leased = [job for job in jobs if job.state is State.LEASED and job.until.latest > leases_expired_by]
         blocked_keys = {job.key for job in leased}
+        running = collections.Counter(job.key for job in leased)
         found = []
         for job in jobs:
-            is_blocked = self.is_ordered and job.key is not None and job.key in blocked_keys
+            is_full = job.key in blocked_keys if self.is_ordered else running[job.key] >= self.max_running_per_key
+            is_blocked = job.key is not None and is_full
             blocked_keys.add(job.key)
             due_by = leases_expired_by if job.state is State.LEASED else now
             if not is_blocked and (job.until is None or job.until.latest <= due_by):
@@ -152,8 +175,8 @@ class Queue:
             found = {SETTLED[job.state]}
             if job.has_old_letter and job.state is not State.CANCELLED:
                 found.add("dead")
-            if job.precedes_reset and job.state is State.COMPLETED:
-                found.add("unknown")
+            if job.state is State.SKIPPED and job.history and job.history[-1][1] == ("completed",):
+                found.add("completed")  # it was rewound, and then skipped
             return found
         due = "retrying" if job.attempts else "waiting"
         before = {State.LEASED: "running", State.BACKOFF: "retrying"}.get(job.state, "scheduled")
@@ -180,7 +203,5 @@ class Queue:
                 state = job.state
             else:
                 state = State.SKIPPED
-            changed.append(
-                job.changed(state, attempts=0, has_old_letter=job.was_rejected, precedes_reset=precedes_reset)
-            )
+            changed.append(self.lost(job, "cancelled").changed(state, attempts=0, has_old_letter=job.was_rejected))
         return changed

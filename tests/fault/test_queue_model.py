@@ -42,8 +42,9 @@ REQUIRED_COVERAGE = [
     "commit of run_now",
     "commit of redrive",
     "commit of reset",
-    "drain of an ordered queue",
-    "drain of an unordered queue",
+    *(f"drain of a queue that is {kind}" for kind in ("ordered", "limited per key", "plain")),
+    "commit of erase",
+    "copied jobs",
     "step back",
     "full queue",
 ]
@@ -86,7 +87,7 @@ class Driver:
         self.connect()
         self.query("SELECT create_topic('jobs', %s)", len(PARTITIONS))
         self.query(
-            "SELECT configure_queue('q', 10000, %s, backoff => %s, max_backoff => %s, topic => 'jobs')",
+            "SELECT configure_queue('q', 10000, %s, backoff => %s, max_backoff => %s, topic => 'jobs', history => '1 year')",
             *map(interval, (SHARE_LEASE, SHARE_BACKOFF, SHARE_BACKOFF)),
         )
         [[self.log_id]] = self.query("SELECT log_id FROM pgcursus_internal.topic_definitions WHERE name = 'jobs'")
@@ -224,7 +225,8 @@ class Driver:
         if len(self.queue.unsettled()) > MAX_BACKLOG:
             count = 1
         partition = self.random.choice(PARTITIONS)
-        keys = [self.random.choice([None, f"{partition}-{self.random.randrange(12)}"]) for _ in range(count)]
+        choices = self.random.choice((1, 2, 12, 12))  # consecutive jobs of one key share a row
+        keys = [self.random.choice([None, *[f"{partition}-{self.random.randrange(choices)}"] * 3]) for _ in range(count)]
         payloads = [str(self.serial + number) for number in range(count)]
         self.serial += count
         due_at = self.clock.now() + self.random.choice(DURATIONS) if self.random.random() < 0.25 else None
@@ -265,7 +267,7 @@ class Driver:
     def complete(self, transaction):
         call = "SELECT id, delivery, acknowledge(receipt) FROM take('q', 'jobs', %s::int)"
         rows = self.call(transaction, call, self.random.choice((5, 200)))
-        return [job.changed(State.COMPLETED) for job in self.lease([(row[0], row[1], {}) for row in rows])]
+        return [self.after_outcome(job, "accept") for job in self.lease([(row[0], row[1], {}) for row in rows])]
 
     def lease(self, deliveries):
         """Checks deliveries, each with the job's ID, the attempt and the fields of the lease."""
@@ -274,10 +276,12 @@ class Driver:
         for job_id, attempt, fields in deliveries:
             assert job_id not in jobs, f"job {job_id} is twice in one delivery"
             self.queue.check_delivery(self.queue.jobs[job_id], attempt)
-            jobs[job_id] = self.queue.jobs[job_id].changed(State.LEASED, attempts=attempt, **fields)
+            jobs[job_id] = self.queue.jobs[job_id].ended("expired").changed(State.LEASED, attempts=attempt, **fields)
         if jobs:
             takes = [each for each in self.open if each.step in ("take", "take_one", "acquire")]
-            self.queue.check_limit([*jobs.values(), *(job for each in takes for job in each.changes)])
+            uncommitted = [job for each in takes for job in each.changes]
+            self.queue.check_limit([*jobs.values(), *uncommitted])
+            self.queue.check_key_limit(jobs.values(), uncommitted)
         return list(jobs.values())
 
     def report(self, transaction):
@@ -289,6 +293,10 @@ class Driver:
                 self.call(transaction, f"SELECT {outcome}(%s::text, %s)", job.receipt, interval(seconds))
             elif outcome == "extend":
                 self.call(transaction, "SELECT extend(%s, %s::text)", interval(seconds), job.receipt)
+            elif outcome == "acknowledge":
+                result = self.random.choice((None, job.id))
+                self.call(transaction, "SELECT acknowledge(%s::text, to_jsonb(%s::bigint))", job.receipt, result)
+                return [dataclasses.replace(self.after_outcome(job, outcome), result=result)]
             else:
                 self.call(transaction, f"SELECT {outcome}(%s::text)", job.receipt)
         except (psycopg.errors.ObjectNotInPrerequisiteState, psycopg.errors.SerializationFailure) as error:
@@ -296,18 +304,18 @@ class Driver:
             raise NotApplicable from error
         return [self.after_outcome(job, outcome, self.deadline(seconds))]
 
-    def after_outcome(self, job, outcome, until):
+    def after_outcome(self, job, outcome, until=None):
         match outcome:
             case "acknowledge" | "accept":
-                return job.changed(State.COMPLETED)
+                return job.ended("completed").changed(State.COMPLETED, result=None)
             case "retry" | "fail":
-                return job.changed(State.BACKOFF, until=until)
+                return job.ended("failed").changed(State.BACKOFF, until=until)
             case "release":
                 return job.changed(State.READY, attempts=job.attempts - 1)
             case "postpone":
                 return job.changed(State.POSTPONED, until=until, attempts=job.attempts - 1)
             case "reject":
-                return job.changed(State.DEAD, was_rejected=True)
+                return job.ended("failed").changed(State.DEAD, was_rejected=True)
             case "extend":
                 earliest, latest = max(job.until.earliest, until.earliest), max(job.until.latest, until.latest)
                 return dataclasses.replace(job, until=self.clock.deadline(earliest, latest))
@@ -319,7 +327,10 @@ class Driver:
         statuses = self.queue.statuses(job, self.began)
         can_be_cancelled = {"scheduled", "waiting", "retrying", "cancelled"}
         assert is_cancelled in {status in can_be_cancelled for status in statuses}, f"{is_cancelled} for {job}"
-        return [job.changed(State.CANCELLED)] if is_cancelled else []
+        if not is_cancelled or job.state is State.CANCELLED:
+            return []
+        history = *job.ended("expired").history, (job.attempts + 1, ("cancelled",))
+        return [job.changed(State.CANCELLED, history=history)]
 
     def run_now(self, transaction):
         job = self.choose_job(lambda job: job.state in (State.BACKOFF, State.POSTPONED))
@@ -413,7 +424,8 @@ class Driver:
                          'q', %s, array_agg(%s::bigint), array_agg(p), array_agg(0::bigint), array_agg(1::bigint << 60), array_agg(attempt))
                   FROM unnest(%s::int[]) p, generate_series(1, 100) attempt"""
             self.call(transaction, call, member, self.log_id, PARTITIONS)
-        return [job.changed(State.READY) for job in self.queue.unsettled() if job.member == member]
+        held = [job for job in self.queue.unsettled() if job.member == member]
+        return [self.queue.lost(job, "failed").changed(State.READY) for job in held]
 
     # ---- the administrator, the relay and the machine ---------------------------------------------
 
@@ -422,6 +434,34 @@ class Driver:
         target = max(self.log_ends[partition] - self.random.choice((0, 3, 30, 200)), 0)
         self.call(transaction, "SELECT reset_offset('q', 'jobs', %s::int, %s, force => true)", partition, str(target))
         return self.queue.after_reset(partition, target)
+
+    def erase(self, transaction):
+        """A job that is not settled is cancelled, and its history is removed. Other tests erase running jobs."""
+        job = self.choose_job(
+            lambda job: job.id in self.queue.offsets and job.state not in SETTLED and not self.queue.is_running(job)
+        )
+        if job.state is State.LEASED and job.until.latest > self.clock.now():
+            raise NotApplicable
+        offsets = [self.queue.offsets[job.id]]
+        self.call(transaction, "SELECT erase('jobs', partition => %s::int, offsets => %s::bigint[])", job.partition, offsets)
+        return [job.changed(State.CANCELLED, history=())]
+
+    def erase_at_once(self):
+        self.at_once(self.erase)
+
+    def copy_jobs(self):
+        """Copies delivered jobs out of the log, as retention does before it removes their records."""
+        partition = self.random.choice(PARTITIONS)
+        end = self.log_ends[partition] - self.random.choice((0, 3, 30))
+        self.note(f"copy the jobs of partition {partition} below {end}")
+        [[count]] = self.query(
+            """SELECT pgcursus_internal.keep_jobs(group_id, %s::bigint, %s::int, %s::bigint, now())
+                 FROM set_config('search_path', 'pgcursus_internal, pgcursus', true), pgcursus_internal.group_definitions""",
+            self.log_id,
+            partition,
+            max(end, 0),
+        )
+        self.coverage["copied jobs"] += count
 
     def reset_and_rejoin(self):
         if self.at_once(self.reset):
@@ -432,16 +472,19 @@ class Driver:
         if not self.members and self.at_once(self.join):
             self.members = set(MEMBERS)
 
-    def configure(self, is_ordered, is_paused):
+    def configure(self, is_ordered, is_paused, per_key=None):
         def configure_queue(transaction):
-            self.call(transaction, "SELECT configure_queue('q', ordered => %s, paused => %s)", is_ordered, is_paused)
+            call = "SELECT configure_queue('q', ordered => %s, paused => %s, max_running_per_key => %s::int)"
+            self.call(transaction, call, is_ordered, is_paused, -1 if per_key == math.inf else per_key)
             return []
 
         if self.at_once(configure_queue):
             self.queue.is_ordered, self.queue.is_paused = is_ordered, is_paused
+            self.queue.max_running_per_key = per_key or self.queue.max_running_per_key
 
     def switch_order(self):
-        self.configure(not self.queue.is_ordered and self.random.random() < 0.6, is_paused=False)
+        per_key = self.random.choice((math.inf, math.inf, math.inf, 1, 2, 5))
+        self.configure(not self.queue.is_ordered and self.random.random() < 0.35, is_paused=False, per_key=per_key)
 
     def pause_briefly(self):
         self.configure(self.queue.is_ordered, is_paused=True)
@@ -579,7 +622,8 @@ class Driver:
             if job.state not in SETTLED and job.id not in self.queue.offsets:
                 assert job.until is not None and job.until.latest > began, f"not relayed: {job}"
         self.complete_available_jobs(leases_expired_by=began)
-        self.coverage[f"drain of an {'ordered' if self.queue.is_ordered else 'unordered'} queue"] += 1
+        kind = "plain" if self.queue.max_running_per_key == math.inf else "limited per key"
+        self.coverage[f"drain of a queue that is {'ordered' if self.queue.is_ordered else kind}"] += 1
 
     def complete_available_jobs(self, leases_expired_by):
         limit = self.random.choice((10, 50, 200))
@@ -591,7 +635,7 @@ class Driver:
                 return
             jobs = self.lease([(job_id, attempt, {}) for job_id, attempt, _ in rows])
             self.query("SELECT acknowledge(VARIADIC %s::text[])", [receipt for _, _, receipt in rows])
-            self.queue.store(job.changed(State.COMPLETED) for job in jobs)
+            self.queue.store(self.after_outcome(job, "accept") for job in jobs)
 
     def check_views(self):
         began, jobs = self.clock.now(), self.queue.jobs
@@ -605,6 +649,22 @@ class Driver:
             assert job.state in SETTLED or attempts == job.attempts, f"{attempts} attempts: {job}"
         for partition in PARTITIONS:
             self.check_counts(partition)
+        self.check_history()
+
+    def check_history(self):
+        """Each ended attempt has one row. The clock steps back, so their order is not compared."""
+        stored = collections.defaultdict(list)
+        for job_id, *row in self.query("SELECT id, key_text, attempt, outcome, result FROM job_attempts"):
+            stored[job_id].append(row)
+        assert stored.keys() <= self.queue.jobs.keys()
+        for job in self.queue.jobs.values():
+            rows, unmatched = stored[job.id], [tuple(row[1:3]) for row in stored[job.id]]
+            for attempt, outcomes in sorted(job.history, key=lambda ended: len(ended[1])):
+                matches = [(attempt, outcome) for outcome in outcomes if (attempt, outcome) in unmatched]
+                assert matches, f"the history has {rows} for {job}"
+                unmatched.remove(matches[0])
+            assert not unmatched and all(row[0] == job.key for row in rows), f"the history has {rows} for {job}"
+            assert job.state is not State.COMPLETED or job.result in [row[3] for row in rows], f"{rows} for {job}"
 
     def check_counts(self, partition):
         began, offsets = self.clock.now(), self.queue.offsets
@@ -652,6 +712,8 @@ class Driver:
             self.overtake: 3,
             self.reset_and_rejoin: 2,
             self.switch_order: 2.5,
+            self.erase_at_once: 1,
+            self.copy_jobs: 1,
             self.pause_briefly: 0.4,
             self.limit_briefly: 1.5,
             self.restart: 0.1,

@@ -39,10 +39,12 @@ SELECT pg_temp.fill('small', 2, 1000), pg_temp.fill('large', 2, 100000), pg_temp
 SELECT cmp_ok(pg_temp.overtaking(q, n), '<', 500, 'the_other_keys_run_first_' || q)
   FROM (VALUES ('small', 1), ('large', 1), ('ordered', 1), ('wide', 50), ('mixed', 10)) AS c (q, n);
 SELECT is((SELECT count(*) FROM take('stuck', 'stuck', 200)), 102::bigint, 'one_call_passes_the_backlog');
-SELECT is((SELECT waiting FROM queues WHERE "group" = 'stuck'), 99998::bigint, 'which_is_still_waiting');
+SELECT is((SELECT waiting::bigint FROM queues WHERE "group" = 'stuck'), 99998::bigint, 'which_is_still_waiting');
 SELECT cmp_ok((SELECT count(*) FROM queue_deliveries JOIN topic_definitions t USING (log_id) WHERE t.name = 'stuck'), '<', 300::bigint, 'in_few_rows');
 
-SELECT pg_temp.cost(q) FROM unnest('{small,large,ordered,mixed,mixed,mixed}'::text[]) q \g /dev/null
+SELECT cmp_ok(pg_temp.reads('queue_deliveries', $$SELECT waiting FROM queues WHERE "group" = 'mixed'$$), '<', 1000, 'counting_does_not_read_a_backlog');
+
+SELECT pg_temp.cost(q) FROM unnest('{small,large,ordered}'::text[]) q \g /dev/null
 SELECT pg_temp.cost('small') AS small \gset
 SELECT cmp_ok(pg_temp.cost(q), '<=', 2 * :small, 'a_job_does_not_read_the_backlog_' || q) FROM unnest('{large,ordered}'::text[]) q;
 SELECT count(*) FROM generate_series(1, 15) n, pg_temp.cost(left('large', 5 + 0 * n)) \g /dev/null
@@ -52,7 +54,9 @@ SELECT count(CASE WHEN text_of(key) LIKE 'hot%' THEN retry(receipt, '1 s') ELSE 
 SELECT configure_queue('failing', max_running_per_key => 2), publish_batch_now('failing', array_fill('hot0'::text, '{99}'), array_fill('p'::text, '{99}')) \g /dev/null
 SELECT pg_temp.cost('failing') \g /dev/null
 SELECT cmp_ok(pg_temp.cost('failing'), '<=', 2 * :small, 'or_the_jobs_in_a_backoff');
-SELECT advance_clock('2 s'), pg_temp.cost('failing') \g /dev/null
+SELECT advance_clock('2 s'), take('failing', 'failing', 9) \g /dev/null
+SELECT publish_batch_now('failing', array_agg(n::text), array_agg(n::text)) FROM generate_series(1, 60) n \g /dev/null
+SELECT pg_temp.cost('failing') \g /dev/null
 SELECT cmp_ok(pg_temp.cost('failing'), '<=', 2 * :small, 'or_the_retries_that_wait_for_a_slot');
 
 SELECT is_empty('SELECT * FROM queue_violations()');

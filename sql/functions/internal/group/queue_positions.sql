@@ -162,6 +162,7 @@ BEGIN
   _position.tighten_at := '-infinity';
   _position.is_keyed := false;
   _position.key_floors := '{}';
+  _position.backlog_count := 0;
   _position.is_ordered := false;
   _position.next_prefetched_offsets := '{}';
   _position.next_returned_offsets := '{}';

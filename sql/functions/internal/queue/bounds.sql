@@ -151,7 +151,7 @@ BEGIN
          max(upper(c.span)) AS end_offset, max(upper(c.span) - lower(c.span)) AS widest_row,
          coalesce(range_agg(c.span) FILTER (WHERE c.available_at = '-infinity'), '{}') AS returned_offsets,
          coalesce(range_agg(backoff_end(c.available_at)), '{}') AS backoff_ends,
-         array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys
+         array_agg(c.order_key) FILTER (WHERE c.order_key IS NOT NULL) AS order_keys, coalesce(sum(c.backlog_change), 0) AS backlog_change
     INTO _changes
     FROM changes c;
   _position.changes_horizon := _changes.horizon;
@@ -160,6 +160,7 @@ BEGIN
   _position.widest_row := greatest(_position.widest_row, _changes.widest_row);
   _position.returned_offsets := _position.returned_offsets + _changes.returned_offsets;
   _position.backoff_ends := _position.backoff_ends + _changes.backoff_ends;
+  _position.backlog_count := _position.backlog_count + _changes.backlog_change;
   IF _changes.order_keys IS NOT NULL AND _position.keyed_from IS NOT NULL THEN
     RETURN mark_blocked_jobs(_position, _changes.order_keys);
   END IF;
@@ -196,7 +197,8 @@ AS $$
 BEGIN
   INSERT INTO queue_deliveries VALUES (_row.*);
   IF _row.is_blocked THEN
-    INSERT INTO queue_changes (log_id, partition, group_id, order_key) VALUES (_row.log_id, _row.partition, _row.group_id, _row.order_key);
+    INSERT INTO queue_changes (log_id, partition, group_id, order_key, backlog_change)
+    VALUES (_row.log_id, _row.partition, _row.group_id, _row.order_key, backlog_jobs(_row));
   ELSIF _row.leased_until IS NULL AND NOT _row.is_prefetched THEN
     INSERT INTO queue_changes (log_id, partition, group_id, span, available_at)
     VALUES (_row.log_id, _row.partition, _row.group_id, delivery_span(_row.first_offset, _row.offsets), _row.available_at);
@@ -218,7 +220,8 @@ BEGIN
   DELETE FROM queue_deliveries d
    WHERE d.log_id = _row.log_id AND d.partition = _row.partition AND d.group_id = _row.group_id AND d.first_offset = _row.first_offset;
   IF _row.order_key IS NOT NULL THEN
-    INSERT INTO queue_changes (log_id, partition, group_id, order_key) VALUES (_row.log_id, _row.partition, _row.group_id, _row.order_key);
+    INSERT INTO queue_changes (log_id, partition, group_id, order_key, backlog_change)
+    VALUES (_row.log_id, _row.partition, _row.group_id, _row.order_key, -backlog_jobs(_row));
   END IF;
 END
 $$;
@@ -306,6 +309,14 @@ BEGIN
   END IF;
   RETURN (SELECT coalesce(sum(upper(r) - lower(r)), 0)::bigint FROM unnest(_offsets) AS u (r));
 END
+$$;
+
+-- backlog_jobs: returns the number of jobs that a row of queue_deliveries adds to its position's backlog_count.
+CREATE OR REPLACE FUNCTION pgcursus_internal.backlog_jobs(_row pgcursus_internal.queue_deliveries)
+RETURNS int
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT CASE WHEN _row.is_blocked AND _row.is_prefetched THEN pgcursus_internal.count_offsets(_row.offsets)::int ELSE 0 END
 $$;
 
 -- lease_check_interval: how soon check_leases() runs again if it may have missed a lease that is locked or not committed yet.

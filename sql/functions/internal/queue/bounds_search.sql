@@ -17,10 +17,11 @@
 
 -- current_deliveries: returns all rows of queue_deliveries of a queue's partition, without passing those of settled jobs.
 --
+-- Arguments: _backlog_rows  as in deliveries_within().
 -- Tables:    queue_positions (read), and as deliveries_within().
 --
 -- A queue without a position can have redriven jobs. There is no SET clause, so that it can be inlined.
-CREATE OR REPLACE FUNCTION pgcursus_internal.current_deliveries(_group_id bigint, _log_id bigint, _partition int)
+CREATE OR REPLACE FUNCTION pgcursus_internal.current_deliveries(_group_id bigint, _log_id bigint, _partition int, _backlog_rows int DEFAULT NULL)
 RETURNS SETOF pgcursus_internal.queue_deliveries
 LANGUAGE sql STABLE ROWS 10
 AS $$
@@ -28,18 +29,18 @@ AS $$
     FROM (SELECT coalesce((SELECT q FROM pgcursus_internal.queue_position(_group_id, _log_id, _partition) q),
                           pgcursus_internal.first_queue_position(_group_id, _log_id, _partition, 0)) AS position
           OFFSET 0) p
-   CROSS JOIN LATERAL pgcursus_internal.deliveries_within(p.position) d
+   CROSS JOIN LATERAL pgcursus_internal.deliveries_within(p.position, _backlog_rows) d
 $$;
 
 -- deliveries_within: returns all rows of queue_deliveries of a queue's partition, by the bounds of its position.
 --
 -- Arguments: _position  as it is stored in the statement's snapshot, or as the holder of the partition's lock has changed it;
---            _with_blocked  false omits the blocked rows, which can be many.
+--            _backlog_rows  for each key, only so many of the rows whose key_state is backlog; NULL: all.
 -- Tables:    queue_deliveries, queue_changes (read).
 --
 -- A blocked row is found by its key, which has a row that is not blocked, or a change. There is no SET clause, so that it
 -- can be inlined.
-CREATE OR REPLACE FUNCTION pgcursus_internal.deliveries_within(_position pgcursus_internal.queue_positions, _with_blocked boolean DEFAULT true)
+CREATE OR REPLACE FUNCTION pgcursus_internal.deliveries_within(_position pgcursus_internal.queue_positions, _backlog_rows int DEFAULT NULL)
 RETURNS SETOF pgcursus_internal.queue_deliveries
 LANGUAGE sql STABLE ROWS 10
 AS $$
@@ -62,13 +63,15 @@ AS $$
    UNION ALL
   SELECT d.*
     FROM (SELECT u.order_key FROM unblocked u UNION SELECT unnest(b.order_keys) FROM bounds b) k
+   CROSS JOIN LATERAL (SELECT unnest('{blocked,backlog}'::pgcursus_internal.key_state[]) WHERE k.order_key IS NOT NULL) AS s (state)
    CROSS JOIN LATERAL (
       SELECT o.*
         FROM pgcursus_internal.queue_deliveries o
-       WHERE o.order_key = k.order_key AND pgcursus_internal.key_state_of(o.is_blocked, o.available_at) = 'blocked'
+       WHERE o.order_key = k.order_key AND pgcursus_internal.key_state_of(o.is_blocked, o.is_prefetched, o.available_at) = s.state
          AND o.first_offset + 0 >= pgcursus_internal.key_floor(_position, k.order_key) AND o.first_offset + 0 < _position.next_offset
-      OFFSET 0) d
-   WHERE _with_blocked AND _position.keyed_from IS NOT NULL
+       ORDER BY o.first_offset + 0
+       LIMIT CASE s.state WHEN 'backlog' THEN _backlog_rows END) d
+   WHERE _position.keyed_from IS NOT NULL
 $$;
 
 -- deliveries_in: returns the rows of queue_deliveries that begin at some offsets of a queue's partition.
@@ -139,13 +142,13 @@ $$;
 -- There is no SET clause, so that it can be inlined.
 CREATE OR REPLACE FUNCTION pgcursus_internal.pending_changes(
   _group_id bigint, _log_id bigint, _partition int, _horizon pgcursus_internal.commit_horizon)
-RETURNS TABLE (row_id tid, span int8range, available_at timestamptz, order_key bytea)
+RETURNS TABLE (row_id tid, span int8range, available_at timestamptz, order_key bytea, backlog_change int)
 LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT c.*
     FROM pgcursus_internal.unseen_xids(_horizon) x
    CROSS JOIN LATERAL (
-      SELECT o.ctid, o.span, o.available_at, o.order_key
+      SELECT o.ctid, o.span, o.available_at, o.order_key, o.backlog_change
         FROM pgcursus_internal.queue_changes o
        WHERE o.log_id = _log_id AND o.partition = _partition AND o.group_id = _group_id AND o.xid BETWEEN x.first_xid AND x.last_xid
       OFFSET 0) c

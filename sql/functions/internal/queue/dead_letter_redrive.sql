@@ -262,9 +262,12 @@ BEGIN
                                         lower(_offsets))
        ORDER BY d.first_offset
     LOOP
-      DELETE FROM queue_deliveries d
+      SELECT d.* INTO _row
+        FROM queue_deliveries d
        WHERE d.log_id = _log_id AND d.partition = _partition AND d.group_id = _group_id AND d.first_offset = _first
-      RETURNING d.* INTO _row;
+         FOR UPDATE;
+      CONTINUE WHEN NOT FOUND;
+      PERFORM remove_delivery(_row);
       FOREACH _range IN ARRAY ARRAY(SELECT unnest(_row.offsets)) LOOP
         _row.offsets := int8multirange(_range);
         _row.first_offset := lower(_range);

@@ -99,7 +99,7 @@ BEGIN
                 WHEN d.available_at = '-infinity' THEN 'returned' ELSE 'backoff' END AS state,
            max(upper(d.offsets)) OVER (PARTITION BY d.log_id, d.partition, d.group_id ORDER BY d.first_offset
                                        ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS previous_end,
-           key_state_of(d.is_blocked, d.available_at) AS key_state,
+           key_state_of(d.is_blocked, d.is_prefetched, d.available_at) AS key_state,
            bool_or(NOT d.is_blocked) OVER of_key AS has_unblocked, bool_or(NOT d.is_blocked AND d.available_at = '-infinity') OVER of_key AS has_active
       FROM queue_deliveries d
     WINDOW of_key AS (PARTITION BY d.log_id, d.partition, d.group_id, d.order_key)
@@ -152,6 +152,15 @@ BEGIN
     FROM queue_positions q
    GROUP BY q.log_id, q.partition, q.group_id
   HAVING count(*) > 1
+   UNION ALL
+  SELECT b.log_id, b.partition, b.group_id, NULL, 'backlog_count is the number of blocked jobs that are prefetched'
+    FROM (SELECT q.log_id, q.partition, q.group_id, q.backlog_count AS job_count FROM queue_positions q
+           UNION ALL
+          SELECT c.log_id, c.partition, c.group_id, c.backlog_change FROM queue_changes c
+           UNION ALL
+          SELECT d.log_id, d.partition, d.group_id, -backlog_jobs(d) FROM queue_deliveries d) b
+   GROUP BY b.log_id, b.partition, b.group_id
+  HAVING sum(b.job_count) <> 0
    UNION ALL
   SELECT c.log_id, c.partition, c.group_id, lower(c.span), 'a note is beyond changes_horizon'
     FROM queue_changes c

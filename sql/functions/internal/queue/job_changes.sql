@@ -103,6 +103,15 @@ AS $$
   SELECT (_offset / 32 % 32 - 32)::int
 $$;
 
+-- ended_backoff: returns available_at for a keyed job whose backoff has been ended early.
+--
+-- With -infinity, the job would be active, which needs the partition's lock (queue/ordering.sql). The current time could be in the
+-- future again after the clock was set back.
+CREATE OR REPLACE FUNCTION pgcursus_internal.ended_backoff()
+RETURNS timestamptz
+LANGUAGE sql IMMUTABLE
+RETURN timestamptz 'epoch';
+
 -- lock_queue_of_topic: locks an existing queue of a topic in shared mode, and returns its row.
 --
 -- Errors:    as queue_of_topic(), lock_queue() and existing_queue().
@@ -224,7 +233,7 @@ BEGIN
     END IF;
     _row := detach_job(_group.group_id, _topic.log_id, _job.partition, _job."offset");
   END LOOP;
-  _row.available_at := CASE WHEN _row.order_key IS NULL THEN '-infinity' ELSE now() END;  -- a keyed job must not become active here
+  _row.available_at := CASE WHEN _row.order_key IS NULL THEN '-infinity' ELSE ended_backoff() END;
   PERFORM insert_delivery(_row);
   PERFORM notify_brokers('control', 'group ' || _group.name);  -- wake waiting share consumers
   RETURN true;

@@ -246,7 +246,7 @@ BEGIN
       _position.backoff_ends := _position.backoff_ends * tstzmultirange(tstzrange(NULL, _now, '(]'));
     END IF;
     _rows := ARRAY(SELECT d
-                     FROM deliveries_within(_position, _with_blocked => _state IS DISTINCT FROM 'running') d, delivery_state(d, _now) s
+                     FROM deliveries_within(_position, _backlog_rows => CASE WHEN _state IN ('running', 'retrying') THEN 0 END) d, delivery_state(d, _now) s
                     WHERE _state IS NULL OR s.state = _state
                     LIMIT CASE WHEN _state IS DISTINCT FROM 'running' THEN _many END);  -- the workers limit the running jobs
     IF cardinality(_rows) < _many OR _state = 'running' THEN

@@ -156,6 +156,8 @@ $$;
 --            retrying, postponed  the jobs whose delivery_state() is retrying or scheduled;
 --            first_waiting  the first job without a lease or backoff; retry_at  the earliest lease or backoff that has ended.
 -- Tables:    as current_deliveries().
+--
+-- Of the backlog of a key, it reads only the first row. The position has the number of those jobs.
 CREATE OR REPLACE FUNCTION pgcursus_internal.count_deliveries(
   _group_id bigint, _log_id bigint, _partition int, _earliest bigint,
   OUT unsettled bigint, OUT first_offset bigint, OUT taken bigint, OUT waiting bigint, OUT delayed bigint,
@@ -164,7 +166,8 @@ LANGUAGE plpgsql STABLE
 AS $$
 #print_strict_params off
 DECLARE
-  _now CONSTANT timestamptz := clock_timestamp();
+  _now         CONSTANT timestamptz := clock_timestamp();
+  _has_backlog boolean;
 BEGIN
   SELECT coalesce(sum(j.count), 0)::bigint, min(j.first_offset),
          coalesce(sum(j.count) FILTER (WHERE j.leased_until > _now), 0)::bigint,
@@ -174,13 +177,25 @@ BEGIN
          coalesce(sum(j.count) FILTER (WHERE j.state = 'retrying'), 0)::bigint,
          coalesce(sum(j.count) FILTER (WHERE j.state = 'scheduled'), 0)::bigint,
          min(j.first_offset) FILTER (WHERE j.due_at = '-infinity' AND NOT j.is_deleted),
-         min(j.due_at) FILTER (WHERE j.due_at > '-infinity' AND j.due_at <= _now)
-    INTO unsettled, first_offset, taken, waiting, delayed, next_lease_expiry, retrying, postponed, first_waiting, retry_at
-    FROM (SELECT count_offsets(d.offsets) AS count, lower(d.offsets) AS first_offset, greatest(d.leased_until, CASE s.state WHEN 'running' THEN s.until END) AS leased_until,
-                 d.available_at, greatest(d.leased_until, s.until, d.available_at) AS due_at, s.state,
+         min(j.due_at) FILTER (WHERE j.due_at > '-infinity' AND j.due_at <= _now), bool_or(j.count = 0)
+    INTO unsettled, first_offset, taken, waiting, delayed, next_lease_expiry, retrying, postponed, first_waiting, retry_at, _has_backlog
+    FROM (SELECT CASE WHEN d.is_blocked AND d.is_prefetched THEN 0 ELSE count_offsets(d.offsets) END AS count, lower(d.offsets) AS first_offset,
+                 greatest(d.leased_until, CASE s.state WHEN 'running' THEN s.until END) AS leased_until,
+                 d.available_at, greatest(d.leased_until, s.until, nullif(d.available_at, ended_backoff()), '-infinity') AS due_at, s.state,
                  d.is_prefetched AND d.first_offset < _earliest AS is_deleted
-            FROM current_deliveries(_group_id, _log_id, _partition) d, delivery_state(d, _now) s
+            FROM current_deliveries(_group_id, _log_id, _partition, _backlog_rows => 1) d, delivery_state(d, _now) s
           OFFSET 0) j;
+  IF _has_backlog THEN
+    SELECT unsettled + b.job_count, waiting + b.job_count - b.deleted INTO unsettled, waiting
+      FROM queue_position(_group_id, _log_id, _partition) q
+     CROSS JOIN LATERAL (
+        SELECT q.backlog_count + (SELECT coalesce(sum(c.backlog_change), 0)
+                                    FROM pending_changes(_group_id, _log_id, _partition, q.changes_horizon) c) AS job_count,
+               (SELECT coalesce(sum(count_offsets(d.offsets * int8multirange(int8range(NULL, _earliest)))), 0)::bigint
+                  FROM deliveries_in(q, int8multirange(int8range(least(q.rows_from, _earliest), _earliest))) d
+                 WHERE d.is_blocked AND d.is_prefetched) AS deleted
+        OFFSET 0) b;
+  END IF;
 END
 $$;
 

@@ -219,7 +219,9 @@ RETURNS TABLE (
 LANGUAGE plpgsql STABLE ROWS 1
 AS $$
 DECLARE
-  _range int8range;
+  _max_gap CONSTANT int := 100;  -- passing so many records costs as much as another query
+  _range   int8range;
+  _near    int8multirange;
 BEGIN
   IF _has_copy THEN
     RETURN QUERY
@@ -230,11 +232,12 @@ BEGIN
      WHERE r.log_id = _log_id AND r.partition = _partition AND r.group_id = _group_id
        AND r.record_offset >= lower(_offsets) AND r.record_offset < upper(_offsets) AND _offsets @> r.record_offset
      ORDER BY r.record_offset;
-  ELSIF upper(_offsets) - lower(_offsets) <= 2 * count_offsets(_offsets) + 100 THEN
+  ELSIF upper(_offsets) - lower(_offsets) <= 2 * count_offsets(_offsets) + _max_gap THEN
     RETURN QUERY SELECT j.* FROM logged_jobs(_log_id, _partition, _offsets) j;
   ELSE  -- the jobs of a keyed queue can be far apart
-    FOR _range IN SELECT unnest(_offsets) LOOP
-      RETURN QUERY SELECT j.* FROM logged_jobs(_log_id, _partition, int8multirange(_range)) j;
+    FOR _range IN SELECT unnest(range_agg(int8range(lower(u.r), upper(u.r) + _max_gap))) FROM unnest(_offsets) AS u (r) LOOP
+      _near := _offsets * int8multirange(_range);
+      RETURN QUERY SELECT j.* FROM logged_jobs(_log_id, _partition, _near) j;
     END LOOP;
   END IF;
 END

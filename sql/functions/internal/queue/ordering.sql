@@ -12,8 +12,9 @@
 --     active   leased or available; at most key_limit of a key
 --     backoff  waiting for a retry, or postponed
 --     blocked  marked is_blocked, which keeps it out of the index of available jobs
+--     backlog  likewise, but prefetched. These can be millions, so the position counts them for the monitoring views
 --
---   In an ordered queue, jobs in all three states are ahead of the later ones. Otherwise only active jobs are, and a job whose
+--   In an ordered queue, jobs in all states are ahead of the later ones. Otherwise only active jobs are, and a job whose
 --   backoff has ended is blocked like a new one (block_due_jobs()). A transaction that settles or returns a job leaves the key in
 --   queue_changes, and the next holder of the lock corrects the key's marks (mark_blocked_jobs()).
 --
@@ -24,6 +25,7 @@
 --   * The limit and the order depend on jobs_ahead() alone. The marks only save work.
 --   * A key with a blocked row also has a row in one of its counted_states() that is not blocked, or a note in queue_changes.
 --   * A leased row is never blocked.
+--   * backlog_count, with the notes' backlog_change, is the number of jobs in that state.
 --   * No blocked row is below the key_floor() of its key. While the position is_keyed, neither is one in counted_states().
 --   * Only the holder of the partition's lock makes a row active that was not.
 
@@ -91,11 +93,12 @@ AS $$
 $$;
 
 -- key_state_of: returns the key_state of a row of queue_deliveries. This is the expression of the index queue_deliveries_order_key.
-CREATE OR REPLACE FUNCTION pgcursus_internal.key_state_of(_is_blocked boolean, _available_at timestamptz)
+CREATE OR REPLACE FUNCTION pgcursus_internal.key_state_of(_is_blocked boolean, _is_prefetched boolean, _available_at timestamptz)
 RETURNS pgcursus_internal.key_state
 LANGUAGE sql IMMUTABLE
 AS $$
-  SELECT CASE WHEN _is_blocked THEN 'blocked'::pgcursus_internal.key_state WHEN _available_at > '-infinity' THEN 'backoff' ELSE 'active' END
+  SELECT CASE WHEN _is_blocked AND _is_prefetched THEN 'backlog'::pgcursus_internal.key_state WHEN _is_blocked THEN 'blocked'
+              WHEN _available_at > '-infinity' THEN 'backoff' ELSE 'active' END
 $$;
 
 -- counted_states: returns the states in which a job keeps later jobs of its key waiting.
@@ -103,7 +106,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.counted_states(_position pgcursus_i
 RETURNS pgcursus_internal.key_state[]
 LANGUAGE sql IMMUTABLE
 AS $$
-  SELECT CASE WHEN _position.is_ordered THEN '{active,backoff,blocked}'::pgcursus_internal.key_state[] ELSE '{active}' END
+  SELECT CASE WHEN _position.is_ordered THEN '{active,backoff,blocked,backlog}'::pgcursus_internal.key_state[] ELSE '{active}' END
 $$;
 
 -- mark_blocked_jobs: marks all jobs but the first key_limit of some keys as blocked, or none if there is no limit.
@@ -122,7 +125,7 @@ AS $$
 #print_strict_params off
 DECLARE
   _states CONSTANT key_state[] := CASE WHEN _position.is_ordered THEN counted_states(_position)
-                                       WHEN _position.key_limit IS NULL THEN '{blocked}' ELSE '{active,blocked}' END;
+                                       WHEN _position.key_limit IS NULL THEN '{blocked,backlog}' ELSE '{active,blocked,backlog}' END;
   _result record;
 BEGIN
   WITH keys AS MATERIALIZED (
@@ -135,11 +138,11 @@ BEGIN
           FROM unnest(_states) AS s (state)
          CROSS JOIN LATERAL (SELECT o.*, count_offsets(o.offsets) AS job_count
                                FROM deliveries_of_key(_position, k.order_key, s.state, _position.next_offset) o
-                              LIMIT CASE s.state WHEN 'blocked' THEN _position.key_limit END) d
-        WINDOW line AS (ORDER BY CASE WHEN NOT _position.is_ordered THEN (s.state, d.leased_until IS NULL) END, d.first_offset
+                              LIMIT CASE WHEN s.state IN ('blocked', 'backlog') THEN _position.key_limit END) d
+        WINDOW line AS (ORDER BY CASE WHEN NOT _position.is_ordered THEN (s.state <> 'active', d.leased_until IS NULL) END, d.first_offset
                         ROWS UNBOUNDED PRECEDING)) j
   ), wrong AS MATERIALIZED (
-    SELECT j.* FROM jobs j WHERE (j.state = 'blocked') = (j.room > 0) AND j.leased_until IS NULL
+    SELECT j.* FROM jobs j WHERE (j.state IN ('blocked', 'backlog')) = (j.room > 0) AND j.leased_until IS NULL
   ), corrected AS (  -- a row with several jobs keeps the first
     UPDATE queue_deliveries d SET is_blocked = NOT d.is_blocked, offsets = first_offset_of(d.offsets)
      WHERE d.ctid = ANY (ARRAY(SELECT o.ctid
@@ -148,7 +151,7 @@ BEGIN
                                   FOR UPDATE SKIP LOCKED))
     RETURNING d.first_offset, d.offsets, d.is_blocked, d.is_prefetched, d.available_at, d.has_copy, d.byte_count
   ), changes AS MATERIALIZED (
-    SELECT w.order_key, w.room, w.job_count, w.offsets - c.offsets AS rest, c.*
+    SELECT w.order_key, w.room, w.offsets - c.offsets AS rest, c.*
       FROM wrong w
       FULL JOIN corrected c ON c.first_offset = w.first_offset  -- FULL rules out a nested loop
   ), split AS (
@@ -168,6 +171,7 @@ BEGIN
   SELECT coalesce(range_agg(u.offsets) FILTER (WHERE u.is_prefetched), '{}') AS prefetched_offsets,
          coalesce(range_agg(u.span) FILTER (WHERE NOT u.is_prefetched AND u.available_at = '-infinity'), '{}') AS returned_offsets,
          coalesce(range_agg(backoff_end(u.available_at)), '{}') AS backoff_ends,
+         (SELECT count(*) FROM changes c WHERE c.is_blocked AND c.is_prefetched) - count(*) FILTER (WHERE u.is_prefetched) AS backlog_change,
          ARRAY(SELECT encode(k.order_key, 'hex') FROM keys k) AS changed_keys,
          (SELECT coalesce(jsonb_object_agg(encode(f.order_key, 'hex'), f.first_offset), '{}')
             FROM (SELECT j.order_key, min(j.first_offset) AS first_offset FROM jobs j GROUP BY j.order_key) f
@@ -180,6 +184,7 @@ BEGIN
   _position.next_prefetched_offsets := _position.next_prefetched_offsets + _result.prefetched_offsets;
   _position.next_returned_offsets := _position.next_returned_offsets + _result.returned_offsets;
   _position.backoff_ends := _position.backoff_ends + _result.backoff_ends;
+  _position.backlog_count := _position.backlog_count + _result.backlog_change;
   _position.key_floors := (_position.key_floors - _result.changed_keys) || _result.key_floors;
   RETURN _position;
 END
@@ -218,7 +223,7 @@ LANGUAGE sql STABLE ROWS 1
 AS $$
   SELECT d.ctid, d.first_offset, d.offsets, d.leased_until
     FROM pgcursus_internal.queue_deliveries d
-   WHERE d.order_key = _order_key AND pgcursus_internal.key_state_of(d.is_blocked, d.available_at) = _state
+   WHERE d.order_key = _order_key AND pgcursus_internal.key_state_of(d.is_blocked, d.is_prefetched, d.available_at) = _state
      AND d.first_offset + 0 >= pgcursus_internal.key_floor(_position, _order_key) AND d.first_offset + 0 < _end
    ORDER BY d.first_offset + 0
 $$;
@@ -245,7 +250,7 @@ BEGIN
       RETURN _position;
     END IF;
     FOR _key IN  -- the floors have not applied to all of these rows
-      SELECT d.order_key, min(d.first_offset) AS first_offset FROM deliveries_within(_position, _with_blocked => false) d GROUP BY 1 ORDER BY 2
+      SELECT d.order_key, min(d.first_offset) AS first_offset FROM deliveries_within(_position, _backlog_rows => 0) d GROUP BY 1 ORDER BY 2
     LOOP
       _position := with_key_floor(_position, _key.order_key, _key.first_offset);
       _keys := array_append(_keys, _key.order_key);
@@ -321,7 +326,7 @@ DECLARE
   _first    record;
 BEGIN
   SELECT d.* INTO _first
-    FROM (SELECT o.first_offset, o.is_prefetched, o.order_key, key_state_of(o.is_blocked, o.available_at) AS state,
+    FROM (SELECT o.first_offset, o.is_prefetched, o.order_key, key_state_of(o.is_blocked, o.is_prefetched, o.available_at) AS state,
                  row_number() OVER (ORDER BY o.first_offset ROWS UNBOUNDED PRECEDING) AS ordinal
             FROM queue_deliveries o
            WHERE o.log_id = _position.log_id AND o.partition = _position.partition AND o.group_id = _position.group_id
@@ -349,7 +354,7 @@ RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _unkeyed CONSTANT bigint[] := ARRAY(SELECT d.first_offset FROM deliveries_within(_position, _with_blocked => false) d
+  _unkeyed CONSTANT bigint[] := ARRAY(SELECT d.first_offset FROM deliveries_within(_position, _backlog_rows => 0) d
                                        WHERE d.order_key IS NULL LIMIT 1000);
   _row     queue_deliveries;
   _offsets int8multirange;
@@ -360,7 +365,7 @@ BEGIN
     _offsets := _row.offsets;
     _row := without_record_copy(_row);
     -- Until mark_blocked_jobs() finds the first.
-    _row.is_blocked := _row.leased_until IS NULL AND key_state_of(false, _row.available_at) = ANY (counted_states(_position));
+    _row.is_blocked := _row.leased_until IS NULL AND key_state_of(false, false, _row.available_at) = ANY (counted_states(_position));
     FOR _row.first_offset, _key IN  -- deleted records stay, for lease_returned_jobs() to report
       SELECT n.n, j.key
         FROM unnest(_offsets) AS u (r)
@@ -373,7 +378,7 @@ BEGIN
       _position := with_key_floor(_position, _row.order_key, _row.first_offset);
     END LOOP;
   END LOOP;
-  _position.is_keyed := NOT EXISTS (SELECT FROM deliveries_within(_position, _with_blocked => false) d WHERE d.order_key IS NULL);
+  _position.is_keyed := NOT EXISTS (SELECT FROM deliveries_within(_position, _backlog_rows => 0) d WHERE d.order_key IS NULL);
   RETURN _position;
 END
 $$;

@@ -277,7 +277,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 BEGIN
   PERFORM end_lost_attempts(d, d.offsets, 'cancelled', 'the queue was reset')
-     FROM current_deliveries(_group_id, _log_id, _partition) d
+     FROM current_deliveries(_group_id, _log_id, _partition, _backlog_rows => 0) d
     WHERE d.leased_at IS NOT NULL;
   PERFORM reset_queue_partition(_group_id, _log_id, _partition, _offset, _keeps_copies);
   PERFORM insert_copied_deliveries(_group_id, _log_id, _partition, range_agg(int8range(r.record_offset, r.record_offset + 1)))
