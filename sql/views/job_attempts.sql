@@ -25,15 +25,16 @@ SELECT g.name AS "group", t.name AS topic, a.job_id AS id, a.key_text, a.event_t
   JOIN pgcursus_internal.topic_definitions t ON t.name = ANY (g.topics)
  CROSS JOIN LATERAL pgcursus_internal.visible_history((SELECT pgcursus_internal.caller_ticket()), g.name, t.name) v
  -- The branches receive the caller's conditions, but are not flattened, so they read nothing before the access check. They
- -- divide the keys as key_label_of() does.
+ -- divide the keys as key_label_of() does. Only the first may use job_history_end, which "+ 0" selects. IS TRUE keeps the
+ -- planner from preferring that index for a condition that nearly all rows meet.
  CROSS JOIN LATERAL (
     SELECT h.*, h.key_label AS key_text
       FROM pgcursus_internal.job_history h
-     WHERE h.log_id = v.log_id AND h.group_id + 0 = v.group_id AND h.ended_at >= v.kept_since
+     WHERE h.log_id = v.log_id AND h.group_id + 0 = v.group_id AND (h.ended_at >= v.kept_since) IS TRUE
        AND (h.key_label >= chr(1) AND h.key_label < chr(2)) IS NOT TRUE
      UNION ALL
     SELECT h.*, pgcursus.text_of(h.key) COLLATE "C"
       FROM pgcursus_internal.job_history h
-     WHERE h.log_id = v.log_id AND h.group_id + 0 = v.group_id AND h.ended_at >= v.kept_since
+     WHERE h.log_id = v.log_id AND h.group_id = v.group_id AND h.ended_at >= v.kept_since
        AND h.key_label >= chr(1) AND h.key_label < chr(2)) a
  WHERE g.registered AND g.selector = 'queue';

@@ -140,6 +140,7 @@ def take_audit(cluster):
         append_times = combined_delay.append_times(session)
         sink_rows = combined_connect.sink_rows(session)
         mirror = combined_mirror.read(session)
+        attempts = combined_jobs.read_attempts(session)
         id_counts = session.execute(TRANSACTIONAL_ID_COUNTS).fetchall()
         session.execute("COMMIT")
         if cluster.store:
@@ -149,6 +150,7 @@ def take_audit(cluster):
         append_times=append_times,
         sink_rows=sink_rows,
         mirror=mirror,
+        attempts=attempts,
         id_counts=id_counts,
         logs=logs,
         registers=registers,
@@ -522,6 +524,7 @@ class Run:
     def delete_audited_data(self):
         """Deletes the data outside TOPICS that later rounds do not need. A workload trims TOPICS during the faults."""
         combined_connect.delete_old_sink_rows(self.cluster)
+        combined_jobs.age_history(self.cluster)
         self.cluster.query("DELETE FROM pgcursus_internal.audit_events RETURNING 1")
         # As in Kafka, a producer that outlives its state can store a batch twice. A fault can stall one for any length of
         # time, so the state expires only now that the round's producers have ended.

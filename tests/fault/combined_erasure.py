@@ -13,6 +13,8 @@ STORED = """
      UNION ALL
     SELECT pgcursus.text_of(key), NULL FROM pgcursus_internal.queue_deliveries
      UNION ALL
+    SELECT pgcursus.text_of(key), NULL FROM pgcursus_internal.job_history
+     UNION ALL
     SELECT pgcursus.text_of(record_key), NULL FROM pgcursus_internal.latest_keys"""
 TAKE = "SELECT pgcursus.text_of(key), receipt, clock_timestamp() FROM pgcursus.take(%s, %s, 20)"
 DISCARD_ALL = "SELECT pgcursus.discard(%s, %s, ARRAY(SELECT id FROM pgcursus.dead_letters WHERE topic = %s))"
@@ -21,7 +23,7 @@ DISCARD_ALL = "SELECT pgcursus.discard(%s, %s, ARRAY(SELECT id FROM pgcursus.dea
 def create(cluster):
     settings = '{"cleanup.policy": "delete,compact", "retention.ms": 20000}'
     cluster.query("SELECT pgcursus.create_topic(%s, 1, settings => %s::jsonb)", [CUSTOMERS, settings])
-    cluster.query("SELECT pgcursus.configure_queue(%s, 10000, '1 s', topic => %s)", [CUSTOMERS, CUSTOMERS])
+    cluster.query("SELECT pgcursus.configure_queue(%s, 10000, '1 s', topic => %s, history => '1 day')", [CUSTOMERS] * 2)
 
 
 class Eraser(Sql):

@@ -1,4 +1,5 @@
-"""The workloads of combined.py that publish, schedule, cancel and run jobs, in an ordered and an unordered queue of one topic.
+"""The workloads of combined.py that publish, schedule, cancel and run jobs, in three queues of one topic: one is ordered,
+one has max_running_per_key, and one neither. All have a history.
 
 A job is named by its payload. The topic is not audited, because retention removes its records once they are settled.
 """
@@ -8,7 +9,7 @@ import datetime
 import time
 
 import psycopg
-from combined_rules import JOB_QUEUES, ORDERED_QUEUE, TASKS, UNORDERED_QUEUE
+from combined_rules import JOB_QUEUES, LIMITED_QUEUE, MAX_RUNNING_PER_KEY, ORDERED_QUEUE, TASKS, UNORDERED_QUEUE
 from combined_shared import Crs2Transaction, Interfaces, ShareMember
 from combined_workloads import Sql, Srwv, Unavailable, Workload
 from crs2_producer import Txn
@@ -23,7 +24,7 @@ REQUIRED_COVERAGE = [WINDOWS, PREFETCHED, "jobs cancelled", "jobs redriven by ID
 OLD_SNAPSHOT = "jobs taken beside an old snapshot"
 LONG_LEASES, LONG_BACKOFFS = "long leases released", "long backoffs ended"
 KEPT = "jobs run early after retention had passed them"
-REQUIRED_COVERAGE += [OLD_SNAPSHOT, LONG_LEASES, LONG_BACKOFFS, KEPT]
+REQUIRED_COVERAGE += [OLD_SNAPSHOT, LONG_LEASES, LONG_BACKOFFS, KEPT, "attempts in the history"]
 REQUIRED_COVERAGE += [f"late commits of {call}()" for call in ("take", "retry", "release")]
 DUE_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE last_run_at IS NULL"
 
@@ -33,9 +34,23 @@ def create(cluster):
     for queue in JOB_QUEUES:  # only a worker makes a dead letter, so the history shows each
         cluster.query(
             """SELECT pgcursus.configure_queue(%s, 10000, %s::interval, backoff => %s, max_backoff => '100 ms',
-                                               topic => %s, ordered => %s)""",
+                                               topic => %s, ordered => %s, history => '1 day')""",
             [queue, f"{LEASE} s", datetime.timedelta(seconds=BACKOFF), TASKS, queue == ORDERED_QUEUE],
         )
+    limit = "SELECT pgcursus.configure_queue(%s, max_running_per_key => %s::int)"
+    cluster.query(limit, [LIMITED_QUEUE, MAX_RUNNING_PER_KEY])
+
+
+def read_attempts(session):
+    query = 'SELECT "group", partition, "offset", id, attempt, outcome FROM pgcursus.job_attempts WHERE topic = %s'
+    return [(queue, (number, offset), *rest) for queue, number, offset, *rest in session.execute(query, [TASKS])]
+
+
+def age_history(cluster):
+    """Housekeeping then deletes it, during the faults of the next round."""
+    cluster.query("""UPDATE pgcursus_internal.job_history SET ended_at = ended_at - interval '8 days'
+            WHERE ctid = ANY (ARRAY(SELECT ctid FROM pgcursus_internal.job_history FOR UPDATE SKIP LOCKED))
+           RETURNING 1""")
 
 
 # ---- producers --------------------------------------------------------------------------------------
@@ -472,9 +487,9 @@ class JobWorker(Interfaces):
         except Exception:
             self.record(attempt, None)  # it may have used up an attempt of any job
             raise
+        if kind is ShareTaker and time.monotonic() > attempt.began + LEASE:
+            self.record(attempt, None)  # leases may have ended before the broker gave up reading their records
         if not take:
-            if kind is ShareTaker and time.monotonic() > attempt.began + LEASE:
-                self.record(attempt, None)  # leases may have ended before the broker gave up reading their records
             return
         self.is_busy = True
         self.record(take, lease=LEASE, at=time.time() * 1000)
@@ -510,6 +525,7 @@ def note_coverage(coverage, history):
     coverage["jobs redriven by ID"] += sum(redrive.count for redrive in history.of("REDRIVE"))
     coverage["jobs discarded"] += sum(discard.count for discard in history.of("DISCARD"))
     coverage["schedules run"] += sum(job.path == "schedule" for job in history.of("ENQUEUE"))
+    coverage["attempts in the history"] += len(history.of("AUDIT")[0].attempts)
     coverage["ordered jobs acknowledged"] += sum(len(o.jobs) for o in history.of("ACK") if o.queue == ORDERED_QUEUE)
 
 

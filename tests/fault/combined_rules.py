@@ -62,6 +62,7 @@ A partition is (topic, number). A value identifies a payload, and no two writes 
     BASELINE, AUDIT   the state before and after the round: logs {partition: Log}, registers {register: value},
                 dead_letters {value}, append_times {value: Unix ms} of delayed records,
                 sink_rows [(offset, value)] that the sink connector has stored, mirror (a Mirror),
+                attempts [(queue, (partition number, offset), ID, attempt, outcome)] of TASKS,
                 id_counts [(principal, stored number, real number)] of unexpired transactional ids,
                 groups {group: topic}, and the time by which the groups had `drained` their topics
 
@@ -87,7 +88,8 @@ EXACTLY_ONCE_GROUP = "sql-workers"
 LIBRARY_TRANSFORMERS = "library-transformers"
 PLAIN_QUEUE, RETRYING_QUEUE = "queue-workers", "retrying-workers"
 TASKS = "tasks"
-ORDERED_QUEUE, UNORDERED_QUEUE = JOB_QUEUES = "ordered-workers", "unordered-workers"
+ORDERED_QUEUE, UNORDERED_QUEUE, LIMITED_QUEUE = JOB_QUEUES = "ordered-workers", "unordered-workers", "limited-workers"
+MAX_RUNNING_PER_KEY = 2  # in LIMITED_QUEUE
 COMMITTED, UNCOMMITTED = "read_committed", "read_uncommitted"
 
 
@@ -569,7 +571,6 @@ def check_order_per_key(history):
     """C27: in an ordered queue, the jobs of a key run one at a time, and none before the earlier ones are settled"""
     places, takes = places_of_jobs(history), by_job(history, ORDERED_QUEUE, "TAKE")
     ends = by_job(history, ORDERED_QUEUE, "ACK", "REJECT", "CANCEL_JOB")
-    reports = by_job(history, ORDERED_QUEUE, "ACK", "REJECT", "RETRY", "RELEASE")
     redrives = by_job(history, ORDERED_QUEUE, "REDRIVE")
     for jobs in by("record_key", history.of("ENQUEUE", outcome=None)).values():
         values = sorted((job.value for job in jobs if places[job.value]), key=lambda value: min(places[value]))
@@ -580,15 +581,59 @@ def check_order_per_key(history):
                 assert may_happen_between(
                     ends[earlier], max(returns, default=-math.inf), take.ended
                 ), f"{later} has overtaken {earlier} in {take}"
+    check_leases_per_key(history, ORDERED_QUEUE, 1)
+
+
+def check_limit_per_key(history):
+    """C54: no more jobs of one key are leased at once than max_running_per_key"""
+    check_leases_per_key(history, LIMITED_QUEUE, MAX_RUNNING_PER_KEY)
+
+
+def check_leases_per_key(history, queue, limit):
+    reports = by_job(history, queue, "ACK", "REJECT", "RETRY", "RELEASE")
+    for jobs in by("record_key", history.of("ENQUEUE", outcome=None)).values():
         # A report that succeeds shows that no crash or closed connection has taken the lease back.
         leases = sorted(
-            (o.take.ended, min(o.began, o.take.began + o.take.lease), value)
-            for value in values
-            for o in reports[value]
+            (o.take.ended, min(o.began, o.take.began + o.take.lease), job.value)
+            for job in jobs
+            for o in reports[job.value]
             if o.outcome == "OK" and o.take.ended < o.take.began + o.take.lease
         )
-        for (_, until, first), (since, _, second) in zip(leases, leases[1:]):
-            assert until <= since, f"{first} was leased until {until}, and {second} from {since}"
+        running = []
+        for since, until, value in leases:
+            running = [lease for lease in running if lease[0] > since] + [(until, value)]
+            assert len(running) <= limit, f"at {since}, these jobs are leased, until: {running}"
+
+
+def check_job_history(history):
+    """C55: each attempt whose end a worker has seen is in the queue's history exactly once, and so is each cancellation"""
+    places = places_of_jobs(history)
+    by_place, by_id = collections.defaultdict(list), collections.defaultdict(list)
+    for queue, place, job_id, attempt, outcome in audit(history).attempts:
+        by_place[queue, place].append((attempt, outcome))
+        by_id[queue, job_id].append(outcome)
+    for queue in JOB_QUEUES:
+        reports, redrives = by_job(history, queue, "ACK", "RETRY", "REJECT"), by_job(history, queue, "REDRIVE")
+        cancels = by_job(history, queue, "CANCEL_JOB")
+        for job in history.of("ENQUEUE"):
+            if job.id:
+                count = by_id[queue, job.id].count("cancelled")
+                assert count <= min(len(cancels[job.value]), 1), f"{job}\nhas {count} cancellations in {queue}"
+                # cancel_job() also succeeds for a job that was discarded.
+                is_cancelled = any(o.outcome == "OK" for o in cancels[job.value])
+                assert count or not is_cancelled or reports[job.value], f"{job}\nhas no cancellation in {queue}"
+            rows = [row for place in places[job.value] for row in by_place[queue, place] if row[1] != "cancelled"]
+            unmatched = list(rows)
+            for o in (o for o in reports[job.value] if o.outcome == "OK"):
+                outcomes = dict(ACK=["completed"], RETRY=["failed"], REJECT=["failed", "expired"])[o.kind]
+                matches = [row for row in unmatched if row[0] == o.jobs[job.value] and row[1] in outcomes]
+                assert matches, f"{o}\nis not in the history of {job.value}: {rows}"
+                unmatched.remove(matches[0])
+            for attempt, count in collections.Counter(attempt for attempt, _ in rows).items():
+                assert count <= 1 + len(redrives[job.value]), f"{job.value} has attempt {attempt} twice in {queue}"
+            completions = [outcome for _, outcome in rows].count("completed")
+            may_be_completed = any(o.kind == "ACK" for o in reports[job.value])
+            assert completions <= may_be_completed, f"{job.value} has {rows} in {queue}"
 
 
 def check_cancellation(history):
@@ -983,6 +1028,8 @@ AFTER_DRAIN = [
     check_event_streams,
     check_jobs,
     check_order_per_key,
+    check_limit_per_key,
+    check_job_history,
     check_cancellation,
     check_dead_letters,
     check_schedules,

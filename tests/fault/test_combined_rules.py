@@ -13,12 +13,12 @@ ROWS, LEDGER = (rules.CONNECTED, 0), (rules.LEDGER, 0)
 ENTRIES = {0: "direct", 1: "overtaking", 2: "queued", 3: "flushing"}
 
 
-ORDERED, UNORDERED = ({"queue": queue} for queue in rules.JOB_QUEUES)
+ORDERED, UNORDERED, LIMITED = ({"queue": queue} for queue in rules.JOB_QUEUES)
 OFFSETS = {"a1": 0, "a2": 1, "a3": 2, "b1": 3, "run": 4}  # of jobs, whose first letter is their key
 
 
 def tell_jobs(story):
-    """In the ordered queue, a1 is retried, rejected and redriven, and b1 is discarded. In the other, a3 is cancelled."""
+    """In the ordered queue, a1 is retried, rejected and redriven, and b1 is discarded. In the unordered one, a3 is cancelled."""
     tell = story.tell
 
     def take(name, queue, *values, delivery=1):
@@ -27,7 +27,7 @@ def tell_jobs(story):
         return tell("TAKE", name, jobs=jobs, places=places, ids=ids, lease=30, **queue)
 
     def report(kind, name, take, *values):
-        tell(kind, name, queue=take.queue, take=take, jobs=dict.fromkeys(values or take.jobs, 1))
+        tell(kind, name, queue=take.queue, take=take, jobs={value: take.jobs[value] for value in values or take.jobs})
 
     for value, offset in OFFSETS.items():
         path = "schedule" if value == "run" else "outbox"
@@ -53,9 +53,27 @@ def tell_jobs(story):
     report("ACK", "ack a2", running)
     report("ACK", "ack a1", take("take a1 again", ORDERED, "a1"))
     report("ACK", "ack a3", take("take a3", ORDERED, "a3"))
+
+    report("ACK", "ack within the limit", take("take within the limit", LIMITED, "a1", "a2", "b1", "run"))
+    report("ACK", "ack the rest", take("take the rest", LIMITED, "a3"))
     for name, operation in story.named.items():
         if operation.kind == "TAKE":
             story.change(name, at=5000)
+
+
+def attempt(queue, value, number, outcome):
+    return queue["queue"], (0, OFFSETS[value]), OFFSETS[value] + 1, number, outcome
+
+
+def attempts_of_jobs():
+    failures = [attempt(ORDERED, value, number, "failed") for value, number in (("a1", 1), ("a1", 2), ("b1", 1))]
+    completions = [
+        attempt(queue, value, 1, "completed")
+        for queue, omitted in ((ORDERED, "b1"), (UNORDERED, "a3"), (LIMITED, None))
+        for value in OFFSETS
+        if value != omitted
+    ]
+    return [*failures, *completions, attempt(UNORDERED, "a3", 1, "cancelled")]
 
 
 def tell_tiering(story):
@@ -224,6 +242,7 @@ def faultless_story():
         "audit",
         dead_letters={"poison"},
         append_times={"published": 1000},
+        attempts=attempts_of_jobs(),
         id_counts=[("", 2, 2), ("ann", 0, 0)],
         sink_rows=[(0, "row")],
         mirror=mirror,
@@ -259,6 +278,14 @@ def store(partition, records):
         logs[partition] = logs[partition]._replace(records={offset: value for offset, value in merged.items() if value})
 
     return doctor
+
+
+def forget_attempt(*facts):
+    return lambda story: story.named["audit"].attempts.remove(attempt(*facts))
+
+
+def invent_attempt(*facts):
+    return lambda story: story.named["audit"].attempts.append(attempt(*facts))
 
 
 def mirrored(name, key, *rows):
@@ -471,6 +498,15 @@ DOCTORED = {
         "a job overtakes a redriven one": both(move("take a3", before="take a1 again"), change("ack a3", outcome=None)),
         "a redriven job joins a running one": move("take a1 again", before="ack a2"),
     },
+    rules.check_limit_per_key: {"a third job of a key is leased": move("take the rest", before="ack within the limit")},
+    rules.check_job_history: {
+        "a completion is missing": forget_attempt(LIMITED, "a1", 1, "completed"),
+        "a failure is missing": forget_attempt(ORDERED, "a1", 2, "failed"),
+        "a cancellation is missing": forget_attempt(UNORDERED, "a3", 1, "cancelled"),
+        "an attempt has two ends": invent_attempt(UNORDERED, "a2", 1, "expired"),
+        "a dead job is completed": invent_attempt(ORDERED, "b1", 2, "completed"),
+        "a job that ran is cancelled": invent_attempt(LIMITED, "b1", 1, "cancelled"),
+    },
     rules.check_cancellation: {
         "a cancelled job is delivered": change("take all", jobs={"a3": 1}),
         "a running job is cancelled": change("late cancel", outcome="OK"),
@@ -483,7 +519,9 @@ DOCTORED = {
     },
     rules.check_schedules: {
         "a run is repeated": change("take a3", places=[("run", (1, 0))]),
-        "a run is lost": both(change("take all", places=[]), change("first take", places=[])),
+        "a run is lost": both(
+            *(change(name, places=[]) for name in ("take all", "first take", "take within the limit"))
+        ),
     },
     rules.check_job_states: {
         "a waiting job is completed": change("waiting", state="completed"),

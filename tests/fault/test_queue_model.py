@@ -226,7 +226,9 @@ class Driver:
             count = 1
         partition = self.random.choice(PARTITIONS)
         choices = self.random.choice((1, 2, 12, 12))  # consecutive jobs of one key share a row
-        keys = [self.random.choice([None, *[f"{partition}-{self.random.randrange(choices)}"] * 3]) for _ in range(count)]
+        keys = [
+            self.random.choice([None, *[f"{partition}-{self.random.randrange(choices)}"] * 3]) for _ in range(count)
+        ]
         payloads = [str(self.serial + number) for number in range(count)]
         self.serial += count
         due_at = self.clock.now() + self.random.choice(DURATIONS) if self.random.random() < 0.25 else None
@@ -443,7 +445,9 @@ class Driver:
         if job.state is State.LEASED and job.until.latest > self.clock.now():
             raise NotApplicable
         offsets = [self.queue.offsets[job.id]]
-        self.call(transaction, "SELECT erase('jobs', partition => %s::int, offsets => %s::bigint[])", job.partition, offsets)
+        self.call(
+            transaction, "SELECT erase('jobs', partition => %s::int, offsets => %s::bigint[])", job.partition, offsets
+        )
         return [job.changed(State.CANCELLED, history=())]
 
     def erase_at_once(self):

@@ -133,10 +133,12 @@ DECLARE
   _step regproc;
 BEGIN
   PERFORM check_log_epoch();
-  PERFORM create_topic(t, 1) FROM unnest('{records,plain,ordered,limited,shared,trimmed,other}'::text[]) t;
+  PERFORM create_topic(t, 1) FROM unnest('{records,plain,ordered,keyed,limited,shared,trimmed,other}'::text[]) t;
   PERFORM create_topic(t, 1, '{"event_sourcing": true}') FROM unnest('{events,other_events}'::text[]) t;
   PERFORM configure_queue(q, topic => q, lease => '1 hour', ordered => q = 'ordered', max_running => CASE q WHEN 'limited' THEN 1000 END)
-     FROM unnest('{plain,ordered,limited,shared,trimmed,other}'::text[]) q;
+     FROM unnest('{plain,ordered,keyed,limited,shared,trimmed,other}'::text[]) q;
+  PERFORM configure_queue('keyed', max_running_per_key => 2, history => '1 day');
+  PERFORM configure_queue(q, history => '1 ms') FROM unnest('{limited,shared}'::text[]) q;
   PERFORM create_bucket('bucket'), create_bucket('expiring', ttl => '1 ms'), create_bucket('other');
   PERFORM create_object_store('store'), create_object_store('other');
   PERFORM join_group('crs2', 'crs2', 'records', 3600000);
@@ -166,7 +168,7 @@ BEGIN
   PERFORM publish_now('records', 'key'::text, '{}'::text), kv_put('bucket', 'key', 'v'::text), object_put('store', 'name', 'v');
   PERFORM append_stream('events', 'short'::text, 1, 'created', 'v'::text), schedule('yearly', 'other', '0 0 29 2 *');
   PERFORM publish('plain', 'later'::text, 'job'::text, deliver_at => now() + interval '1 day');
-  FOREACH _queue IN ARRAY '{plain,ordered,limited,shared}'::text[] LOOP
+  FOREACH _queue IN ARRAY '{plain,ordered,keyed,limited,shared}'::text[] LOOP
     CALL add_jobs(_queue, 1, 'running');
     PERFORM take(_queue, _queue);
     CALL add_jobs(_queue, 1, 'stuck');
@@ -276,6 +278,8 @@ BEGIN
   CALL add_jobs('ordered', 1, 'stuck');
   CALL add_mixed_jobs('ordered', 150);
   CALL work_as_sql_worker('ordered');
+  CALL add_mixed_jobs('keyed', 100);
+  CALL work_as_sql_worker('keyed');
   CALL add_mixed_jobs('limited', 100);
   CALL work_as_sql_worker('limited');
   CALL add_mixed_jobs('shared', 200);
@@ -301,6 +305,7 @@ BEGIN
   COMMIT;
   CALL finish_jobs('plain');
   CALL finish_jobs('ordered');
+  CALL finish_jobs('keyed');
   CALL finish_jobs('limited');
   CALL finish_jobs('shared');
 END

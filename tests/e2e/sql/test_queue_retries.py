@@ -124,6 +124,29 @@ def test_share_consumers_follow_the_lease_and_the_backoff(admin, broker, join, t
     assert value(broker.dsn, f"""SELECT delayed FROM pgcursus.queues WHERE "group" = '{group}'""") == "1"
 
 
+def test_share_consumers_have_a_history_and_a_limit_per_key(admin, broker, join, topic, new_name):
+    group = new_name()
+    assert (
+        alter(admin, group, {LOCK: "600000", "share.history.ms": "600000", "share.max.running.jobs.per.key": "3"}) == 0
+    )
+    publish(broker.dsn, topic, 4)
+    consumer = join(group, topic)
+    jobs = consumer.fetch()
+    assert [offset for _, offset, _, _ in jobs] == [0, 1, 2] and consumer.fetch() == []
+    for job, outcome in zip(jobs, (ACCEPT, RELEASE, REJECT), strict=True):
+        settle(consumer, [job], outcome)
+    settle(consumer, consumer.fetch(), ACCEPT)
+    query = f"""SELECT concat_ws(' ', "offset", key_text, event_type, attempt, outcome) FROM pgcursus.job_attempts
+                 WHERE "group" = '{group}' ORDER BY 1"""
+    assert [row for [row] in sql(broker.dsn, query)] == [
+        "0 k mail 1 completed",
+        "1 k mail 1 failed",
+        "1 k mail 2 completed",
+        "2 k mail 1 failed",
+        "3 k mail 1 completed",
+    ]
+
+
 def test_a_short_delay_applies_after_a_long_lease(broker, topic, new_name):
     take = f"pgcursus.take('{new_name()}', '{topic}', lease => '1 hour')"
     publish(broker.dsn, topic, 1)

@@ -18,6 +18,7 @@ SELECT register_group('closed', 'topic', 'closed'), pg_temp.join_group('closed',
 SELECT begin_transaction('closed', p.producer_id, p.producer_epoch, 60000) FROM init_producer_id('closed', 10, 10) p \g /dev/null
 SELECT register_schema('closed', c.revision, 'AVRO', 'secret', 'secret', '{}', '{}', '{}')
   FROM schemas_to_compare('closed', NULL, NULL) c \g /dev/null
+SELECT configure_queue('closed-queue', history => '1 day') \g /dev/null
 SELECT reject(receipt, 'secret') FROM take('closed-queue', 'closed') \g /dev/null
 CREATE TABLE public.closed (id int PRIMARY KEY);
 SELECT outbox('public.closed', 'closed') \g /dev/null

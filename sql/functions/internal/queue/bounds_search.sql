@@ -171,7 +171,7 @@ $$;
 -- reason_of_changes: returns the reason that pending_changes() give in queue_work(); NULL if there are none.
 --
 -- Only a job that is available gives its partition priority. Otherwise a worker that retries a job of each delivery, or
--- acknowledges one in an ordered queue, would never leave the partition.
+-- acknowledges one in a keyed queue, would never leave the partition.
 CREATE OR REPLACE FUNCTION pgcursus_internal.reason_of_changes(
   _group_id bigint, _log_id bigint, _partition int, _horizon pgcursus_internal.commit_horizon, _now timestamptz)
 RETURNS pgcursus_internal.work_reason
