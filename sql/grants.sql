@@ -40,7 +40,8 @@ WITH administrative (names) AS (VALUES ('
   pgcursus_internal.record_ranges_as, pgcursus_internal.next_batches_as, pgcursus_internal.batch_records_as,
   pgcursus_internal.read_stream_as, pgcursus_internal.decode_payload_as, pgcursus_internal.kv_changes_as,
   pgcursus_internal.kv_get_as, pgcursus_internal.kv_history_as, pgcursus_internal.kv_listen_as,
-  pgcursus_internal.object_get_as, pgcursus_internal.object_parts_as, pgcursus_internal.read_snapshot_as
+  pgcursus_internal.object_get_as, pgcursus_internal.object_parts_as, pgcursus_internal.read_snapshot_as,
+  pgcursus_internal.partition_for_key_as
 '),
 ('pgcursus_writer', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.caller_ticket, pgcursus_internal.ticket_for, pgcursus_internal.settle_receipts, pgcursus_internal.accept_deliveries,
@@ -344,7 +345,7 @@ WITH administrative (names) AS (VALUES ('
 '),
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '
   pgcursus.read, pgcursus.read_text, pgcursus.read_json, pgcursus.offset_at, pgcursus.read_stream, pgcursus.listen,
-  pgcursus.read_snapshot, pgcursus.records, pgcursus.text_of, pgcursus.json_of, pgcursus.version
+  pgcursus.read_snapshot, pgcursus.records, pgcursus.text_of, pgcursus.json_of, pgcursus.version, pgcursus.partition_for_key
 '),
 -- Called by the public views.
 ('pgcursus_reader', 'EXECUTE', 'FUNCTION', '

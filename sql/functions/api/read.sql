@@ -10,6 +10,8 @@
 --   It is a recursive query that reads a few batches in each step, so a LIMIT in the calling query ends the reading. The
 --   implementations are in log/read_records.sql and log/offset_lookup.sql.
 --
+--   partition_for_key() lets a caller limit a search by key to one partition.
+--
 --   text_of(), json_of() and decode_payload() convert a key or a payload, and schema_id_of() extracts its schema ID.
 --   See docs/guides/sql.md.
 --
@@ -200,6 +202,24 @@ LANGUAGE plpgsql STABLE
 AS $$
 BEGIN
   RETURN pgcursus_internal.offset_at_as(pgcursus_internal.caller_ticket(), topic, partition, since);
+END
+$$;
+
+-- partition_for_key: returns the partition that publish() would now choose for a key.
+--
+-- Arguments: topic; key  as in publish().
+-- Returns:   NULL if the choice is random: for a NULL key, an empty one with hash_key, or round_robin.
+-- Example:   SELECT pgcursus.partition_for_key('orders', 'ann');
+-- Errors:    undefined_object for an unknown topic; insufficient_privilege if the role may not read it.
+-- Tables:    topic_definitions (read).
+--
+-- Older records and event streams stay where they are when partitions are added.
+CREATE OR REPLACE FUNCTION pgcursus.partition_for_key(topic text, key anycompatible)
+RETURNS int
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN pgcursus_internal.partition_for_key_as(pgcursus_internal.caller_ticket(), topic, pgcursus_internal.key_of(key));
 END
 $$;
 

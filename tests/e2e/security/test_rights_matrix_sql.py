@@ -27,6 +27,7 @@ CALLS = {
     "read_json": ("fetch", "'NAME', 0"),
     "records": ("fetch", "'NAME'"),
     "offset_at": ("fetch", "'NAME', 0, now()"),
+    "partition_for_key": ("fetch", "'NAME', 'k'"),
     "listen": ("fetch", "'NAME'"),
     "read_snapshot": ("fetch", "'NAME-events', 'k'"),
     "read_stream": ("fetch", "'NAME-events', 'k'"),

@@ -37,6 +37,7 @@ CALLS = {
     **dict.fromkeys(["read", "read_json", "read_text", "records"], "'t', 0"),
     **dict.fromkeys(["decode_payload", "json_of", "schema_id_of", "text_of"], "'1'"),
     "offset_at": "'t', 0, now()",
+    "partition_for_key": "'t', 'k'",
     "consume": "'g', 't'",
     "project": "'p', 't', 'public.ignore'",
     "commit_offset": "'c', 't', 0, 1",

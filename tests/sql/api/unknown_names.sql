@@ -27,7 +27,8 @@ SELECT throws_ok('SELECT * FROM ' || call, c.sqlstate, NULL, call)
       kv_purge('x', 'k'); kv_history('x', 'k'); kv_changes('x'); kv_listen('x'); object_get('x', 'o'); object_put('x', 'o', '');
       object_parts('s', 'x'); pause_connector('x'); alter_connector('x', '{}'); drop_connector('x'); drop_user('x');
       drop_acl_entry('topic', 't', 'User:x', 'read'); configure_queue('x', paused => true);
-      append_stream_batch('x', 'k', 1, NULL, ARRAY['v']); save_snapshot('x', 'k', 0, 'v'); read_snapshot('x', 'k')$$),
+      append_stream_batch('x', 'k', 1, NULL, ARRAY['v']); save_snapshot('x', 'k', 0, 'v'); read_snapshot('x', 'k');
+      partition_for_key('x', 'k')$$),
     ('22023', $$
       alter_topic('t', settings => '{"x": 1}'); alter_topic('t', settings => '{"x": null}'); publish('t', 'k', 'v', 2); read('t', 2);
       records('t', 2); commit_offset('g', 'new', 0, 0); reset_offset('g', 'new', 0, 'earliest');

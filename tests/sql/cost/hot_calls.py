@@ -122,6 +122,7 @@ APPLICATION_CALLS = {
     "read_json": Call("* FROM read_json('records', 0, $1)", NEW_RECORD),
     "records": Call("* FROM records('records', last => 1)", NEW_RECORD),
     "offset_at": Call("offset_at('records', 0, now())", "SELECT advance_clock('1 ms')"),  # later than every record
+    "partition_for_key": Call("partition_for_key('records', 'k'::text)"),
     "listen": Call("listen('records')"),
     "consume": Call("* FROM consume('sql', 'records')", CONSUMED),
     "consume_nothing": Call("count(*) FROM consume('sql', 'records')"),

@@ -26,6 +26,6 @@ SELECT is((SELECT array_agg(a.attrelid::regclass || '.' || a.attname) FROM pg_cl
 SET LOCAL ROLE pgcursus_reader;
 SELECT string_agg(DISTINCT h.name, ' ') AS names FROM pgcursus.help h \gset
 RESET ROLE;
-SELECT is(:'names'::text, 'decode_payload describe_job job_status json_of kv_changes kv_get kv_history kv_listen list_jobs listen object_get object_parts offset_at read read_json read_snapshot read_stream read_text records relay_status schema_id_of text_of version', 'help_lists_the_functions_that_the_role_may_call');
+SELECT is(:'names'::text, 'decode_payload describe_job job_status json_of kv_changes kv_get kv_history kv_listen list_jobs listen object_get object_parts offset_at partition_for_key read read_json read_snapshot read_stream read_text records relay_status schema_id_of text_of version', 'help_lists_the_functions_that_the_role_may_call');
 SELECT * FROM finish();
 ROLLBACK;

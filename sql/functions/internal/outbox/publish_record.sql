@@ -8,8 +8,8 @@
 -- Design
 --   key_of() and bytes_of() convert a key and a payload in the public function, with the caller's privileges. publishable_topic()
 --   authorizes the caller, and admit_record() applies the limits of docs/operations/sizing.md#rules-for-records.
---   choose_partition() applies the topic's partitioner, with murmur2() for Kafka's default and partition_of_key() for
---   hash_key.
+--   choose_partition() and partition_for_key() share apply_partitioner(), which calls murmur2() for Kafka's default and
+--   partition_of_key() for hash_key.
 --
 -- Invariants
 --   * The bytes of a value do not depend on the session, because bytes_of() pins the output formats.
@@ -204,18 +204,29 @@ $$;
 
 -- choose_partition: returns _partition if it is given, otherwise the partition that the topic's partitioner selects.
 --
--- Without a key, or with round_robin, the choice is random. murmur2 hashes an empty key, as Kafka's Java producer does;
--- hash_key follows CRS2 and treats it as no key. random() would change the numbers that the session gets after setseed().
+-- If the partitioner selects none, the choice is random. random() would change the numbers that the session gets after setseed().
 CREATE OR REPLACE FUNCTION pgcursus_internal.choose_partition(
   _partitioner text, _partition_count int, _partition int, _key bytea)
 RETURNS int
 LANGUAGE sql VOLATILE
 AS $$
-  SELECT coalesce(_partition,
-                  CASE WHEN _partition_count = 1 THEN 0
-                       WHEN _partitioner = 'hash_key' AND _key <> '' THEN pgcursus_internal.partition_of_key(_key, _partition_count)
-                       WHEN _partitioner = 'murmur2' THEN (pgcursus_internal.murmur2(_key) % _partition_count)::int END,
+  SELECT coalesce(_partition, pgcursus_internal.apply_partitioner(_partitioner, _partition_count, _key),
                   (uuid_hash(gen_random_uuid()) & 2147483647) % _partition_count)
+$$;
+
+-- partition_for_key_as: implements partition_for_key() for the role that _ticket proves; see verified_caller().
+CREATE OR REPLACE FUNCTION pgcursus_internal.partition_for_key_as(_ticket text, _topic text, _key bytea)
+RETURNS int
+LANGUAGE plpgsql STABLE SECURITY DEFINER
+SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
+SET client_min_messages = warning SET debug_print_plan = off
+SET plan_cache_mode = force_generic_plan SET enable_seqscan = off SET enable_bitmapscan = off SET jit = off
+AS $$
+DECLARE
+  _found CONSTANT pgcursus_internal.topic_definitions := readable_topic(verified_caller(_ticket), 'fetch', _topic, NULL);
+BEGIN
+  RETURN apply_partitioner(_found.partitioner, _found.partition_count, _key);
+END
 $$;
 
 -- murmur2: computes the 32-bit MurmurHash2 of a key without its sign bit, as Kafka's default partitioner does.
@@ -290,4 +301,17 @@ BEGIN
     DETAIL = format('The second argument, of type %s, is the key.', _type),
     HINT = format('Write %1$s(%2$L, payload => ...), or %1$s(%2$L, key => ..., payload => ...).', _function, _topic);
 END
+$$;
+
+-- apply_partitioner (private): returns the partition of a key, or NULL if the record may go to any of several.
+--
+-- That is the case without a key, and with round_robin. murmur2 hashes an empty key, as Kafka's Java producer does;
+-- hash_key follows CRS2 and treats it as no key.
+CREATE OR REPLACE FUNCTION pgcursus_internal.apply_partitioner(_partitioner text, _partition_count int, _key bytea)
+RETURNS int
+LANGUAGE sql IMMUTABLE
+AS $$
+  SELECT CASE WHEN _partition_count = 1 THEN 0
+              WHEN _partitioner = 'hash_key' AND _key <> '' THEN pgcursus_internal.partition_of_key(_key, _partition_count)
+              WHEN _partitioner = 'murmur2' THEN (pgcursus_internal.murmur2(_key) % _partition_count)::int END
 $$;
