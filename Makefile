@@ -294,12 +294,13 @@ deps-bench:
 	@tools/install-packages test java
 	@tools/python-environment bench
 
-# Debian's ESLint is too old to parse the console, and Debian 12 has no Prettier.
+# Debian's ESLint is too old to parse the console, and Debian 12 has no Prettier. Its Go is too old for the example.
 .PHONY: deps-lint
 deps-lint:
 	@tools/install-packages development lint
 	@tools/python-environment lint
 	@tools/javascript/install build/javascript
+	@go -C examples/worker/go mod download || { echo "cannot download the Go example's modules, which needs Go 1.27" >&2; exit 1; }
 
 .PHONY: run
 run: deps-run ## a private PostgreSQL under .run/ and one broker on 127.0.0.1:9000, HTTP on 9080
@@ -462,10 +463,11 @@ fuzz: deps-test ## every fuzz target for FUZZ_SECONDS (30) each
 C_FILES := $(shell find broker client bench examples tests -name '*.[ch]' 2>/dev/null | LC_ALL=C sort)
 
 .PHONY: fmt
-fmt: deps-lint ## format the C, Python and TypeScript sources
+fmt: deps-lint ## format the C, Python, TypeScript and Go sources
 	@clang-format-14 -i $(C_FILES)
 	@tools/format-python
-	@build/javascript/node_modules/.bin/prettier --log-level warn --write console/src console/assets/*.js
+	@build/javascript/node_modules/.bin/prettier --log-level warn --write console/src console/assets/*.js examples/worker/node/*.ts
+	@gofmt -w examples
 
 # The programs whose output tools/docs turns into pages.
 LISTERS := $(patsubst tools/list_%.c,$(BUILD)/list-%,$(wildcard tools/list_*.c)) $(BUILD)/pgcursus

@@ -95,6 +95,10 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 26
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: examples/worker/go/go.mod
+          cache: false
       - name: Install the project's packages
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE" && make deps
       # The tests use the newest installed server.

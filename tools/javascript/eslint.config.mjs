@@ -1,4 +1,4 @@
-// The rules for the console's modules. tools/lint runs ESLint from the root of the repository.
+// The rules for the console's modules and the Node.js worker. tools/lint runs ESLint from the root of the repository.
 import js from "@eslint/js";
 import hooks from "eslint-plugin-react-hooks";
 import globals from "globals";
