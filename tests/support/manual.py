@@ -1,6 +1,7 @@
 """Extracts the examples of the manual, and runs them as a reader would."""
 
 import os
+import re
 import subprocess
 
 import compiler
@@ -13,6 +14,13 @@ def indented(page, heading):
     """The lines of the indented examples in one section."""
     section = (ROOT / page).read_text().partition(f"# {heading}\n")[2].partition("\n## ")[0]
     return [line[4:] for line in section.splitlines() if line.startswith("    ")]
+
+
+def sql_statements(page, heading):
+    """The statements of the fenced SQL examples in one section, without its subsections."""
+    section = (ROOT / page).read_text().partition(f"# {heading}\n")[2].partition("\n#")[0]
+    code = "".join(re.findall(r"(?ms)^```sql\n(.*?)^```", section))
+    return [statement.strip() for statement in code.split(";\n")[:-1]]
 
 
 class Checkout:
