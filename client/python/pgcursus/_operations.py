@@ -12,7 +12,7 @@ import re
 import time
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta, timezone
-from typing import Any
+from typing import Any, Literal
 
 import psycopg
 from psycopg import errors
@@ -24,6 +24,9 @@ LISTED_STATES = "scheduled", "waiting", "running", "retrying", "dead"
 JOBS_PER_TRANSACTION = 200  # workers wait while a transaction changes jobs
 MAX_PAGE_SIZE = 1000  # of list_jobs()
 MAX_VALUE_BYTES = 65536  # of a key or a payload
+MAX_UNCUT_KEY_BYTES = 252  # list_jobs() cuts a key to 256 bytes, or to the end of the character before that
+
+type Limit = Literal["max_running", "max_running_per_key"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -42,7 +45,9 @@ def parse_id(text: str) -> int:
 
 def explain(error: psycopg.Error) -> str:
     """The message of a failed operation, with advice."""
-    if isinstance(error, (errors.InvalidSchemaName, errors.UndefinedTable, errors.UndefinedFunction)):
+    if isinstance(
+        error, (errors.InvalidSchemaName, errors.UndefinedTable, errors.UndefinedFunction, errors.UndefinedColumn)
+    ):
         return f"the schema pgcursus is missing from this database, or is older than the package: {SETUP_HINT}"
     message = error.diag.message_primary or str(error).strip()
     hint = error.diag.message_hint
@@ -88,7 +93,8 @@ CONFIG = """
            round(extract(epoch FROM lease) * 1000) AS lease_ms,
            round(extract(epoch FROM backoff) * 1000) AS backoff_ms,
            round(extract(epoch FROM max_backoff) * 1000) AS max_backoff_ms,
-           round(extract(epoch FROM max_hold) * 1000) AS max_hold_ms, max_running
+           round(extract(epoch FROM max_hold) * 1000) AS max_hold_ms, max_running, max_running_per_key,
+           nullif(round(extract(epoch FROM history) * 1000), 0) AS history_ms
       FROM pgcursus.queue_configs
      WHERE "group" = %s"""
 
@@ -121,6 +127,8 @@ class QueueConfig:
     max_backoff_ms: int
     max_hold_ms: int | None
     max_running: int | None
+    max_running_per_key: int | None
+    history_ms: int | None  # None: the queue has no history
 
 
 def read_topics(db: Database) -> dict[str, list[str]]:
@@ -142,9 +150,14 @@ def read_config(db: Database, group: str) -> QueueConfig | None:
     return QueueConfig(**rows[0]) if rows else None
 
 
-def set_max_running(db: Database, group: str, max_running: int | None) -> None:
+def set_limit(db: Database, group: str, setting: Limit, value: int | None) -> None:
     """None removes the limit."""
-    execute(db, "SELECT pgcursus.configure_queue(%s, max_running => coalesce(%s::int, -1))", group, max_running)
+    execute(db, f"SELECT pgcursus.configure_queue(%s, {setting} => coalesce(%s::int, -1))", group, value)
+
+
+def has_history(db: Database, group: str) -> bool:
+    config = read_config(db, group)
+    return config is not None and config.history_ms is not None
 
 
 def set_paused(db: Database, group: str, is_paused: bool) -> None:
@@ -159,7 +172,8 @@ JOB_COLUMNS = f"""
     encode(substr(j.key, 1, {MAX_VALUE_BYTES}), 'hex') AS key,
     encode(substr(j.payload, 1, {MAX_VALUE_BYTES}), 'hex') AS payload,
     j.payload_bytes, j.headers, j.metadata, j.partition, j.offset, j.dead_letter_offset"""
-JOB = f"SELECT {JOB_COLUMNS} FROM pgcursus.describe_job(%s, %s, %s) j WHERE j.state <> 'unknown'"
+JOB = f"SELECT {JOB_COLUMNS} FROM pgcursus.describe_job(%s, %s, %s) j"
+PAYLOAD = "SELECT payload FROM pgcursus.describe_job(%s, %s, %s)"
 PAGE = f"""
     SELECT ARRAY(SELECT job FROM (SELECT {JOB_COLUMNS} FROM unnest(p.jobs) j) job) AS jobs, p.next_page
       FROM pgcursus.list_jobs(%s, %s, state => %s, event_type => %s, max_jobs => %s, page => %s) p"""
@@ -228,9 +242,16 @@ def text_or_bytes(value: bytes) -> str | bytes:
         return value
 
 
-def read_job(db: Database, queue: Subscription, id: int) -> JobDetails | None:
-    rows = select(db, JOB, queue.group, queue.topic, id)
-    return JobDetails.of(rows[0]) if rows else None
+def read_job(db: Database, queue: Subscription, id: int) -> JobDetails:
+    """The state is "unknown" if there is no such job."""
+    [row] = select(db, JOB, queue.group, queue.topic, id)
+    return JobDetails.of(row)
+
+
+def read_payload(db: Database, queue: Subscription, id: int) -> bytes | None:
+    """The whole payload, unless the record is gone."""
+    [(payload,)] = execute(db, PAYLOAD, queue.group, queue.topic, id)
+    return None if payload is None else bytes(payload)
 
 
 def read_page(db: Database, queue: Subscription, wanted: JobFilter, size: int, start: str | None) -> Page:
@@ -252,6 +273,23 @@ def read_pages(
         start = page.next_page
 
 
+def read_pages_of_key(db: Database, queue: Subscription, wanted: JobFilter, key: str) -> Iterator[Page]:
+    """Yields all pages, with only the jobs of a key. No index has those that are not settled."""
+    start = None
+    while True:
+        page = read_page(db, queue, wanted, MAX_PAGE_SIZE, start)
+        yield Page([job for job in page.jobs if has_key(db, queue, job, key)], page.next_page)
+        if page.next_page is None:
+            return
+        start = page.next_page
+
+
+def has_key(db: Database, queue: Subscription, listed: JobDetails, key: str) -> bool:
+    if isinstance(listed.key, str) and len(listed.key.encode()) > MAX_UNCUT_KEY_BYTES and key.startswith(listed.key):
+        return read_job(db, queue, listed.id).key == key
+    return listed.key == key
+
+
 def read_selection(
     db: Database, queue: Subscription, wanted: JobFilter, limit: int, seconds: float, start: str | None = None
 ) -> Selection:
@@ -265,6 +303,86 @@ def read_selection(
         start = row["next_page"]
         if start is None or len(ids) >= limit or time.monotonic() >= deadline:
             return Selection(list(ids), start)
+
+
+# ---- the history -------------------------------------------------------------------------------------
+
+ATTEMPT_COLUMNS = f"""
+    id, attempt, outcome, error, extract(epoch FROM started_at) AS started_at, extract(epoch FROM ended_at) AS ended_at,
+    event_type, encode(substr(key, 1, {MAX_VALUE_BYTES}), 'hex') AS key, extract(epoch FROM "timestamp") AS timestamp"""
+ATTEMPTS_OF_QUEUE = """FROM pgcursus.job_attempts a WHERE "group" = %s AND topic = %s"""
+RECENT_PERIODS = "1 minute", "1 hour", "1 day", "4000 days"  # the last exceeds any history
+ATTEMPTS_OF_JOB = f"SELECT {ATTEMPT_COLUMNS}, result::text {ATTEMPTS_OF_QUEUE} AND id = %s::bigint ORDER BY a.ended_at"
+
+
+@dataclasses.dataclass(frozen=True)
+class EndedAttempt:
+    """A row of the view job_attempts, without its result."""
+
+    id: int  # of the job
+    attempt: int  # starts again at 1 after a redrive
+    outcome: str
+    error: str | None
+    started_at: datetime | None  # None if it was cancelled before it began
+    ended_at: datetime
+    event_type: str | None
+    key: str | bytes | None
+    timestamp: datetime | None  # of the record
+
+    @classmethod
+    def of(cls, row: dict[str, Any]) -> "EndedAttempt":
+        """Converts ATTEMPT_COLUMNS."""
+        for name in "started_at", "ended_at", "timestamp":
+            row[name] = time_of(row[name])
+        if row["key"] is not None:
+            row["key"] = text_or_bytes(bytes.fromhex(row["key"]))
+        return cls(**row)
+
+
+@dataclasses.dataclass(frozen=True)
+class JobHistory:
+    job: JobDetails  # once the record is gone, its task, key and timestamp come from the history
+    attempts: list[EndedAttempt]  # the oldest first
+    result: str | None  # JSON
+
+
+def read_history(db: Database, queue: Subscription, id: int) -> JobHistory | None:
+    """None if neither the queue nor its history knows the job. The state is "unknown" if only the history does."""
+    job = read_job(db, queue, id)
+    while True:
+        rows = select(db, ATTEMPTS_OF_JOB, queue.group, queue.topic, id)
+        if job.state != "running":
+            break
+        earlier, job = job, read_job(db, queue, id)  # the rows must not have the attempt that counts as running
+        if (job.state, job.attempts) == (earlier.state, earlier.attempts):
+            break
+    if not rows:
+        return None if job.state == "unknown" else JobHistory(job, [], None)
+    results = [row.pop("result") for row in rows]
+    attempts = [EndedAttempt.of(row) for row in rows]
+    if job.timestamp is None:
+        last = attempts[-1]
+        job = dataclasses.replace(job, event_type=last.event_type, key=last.key, timestamp=last.timestamp)
+    return JobHistory(job, attempts, results[-1] if job.state == "completed" else None)
+
+
+def read_attempts(
+    db: Database, queue: Subscription, limit: int, *, key: str | None = None, task: str | None = None
+) -> list[EndedAttempt]:
+    """The latest attempts, the newest first.
+
+    The view cannot return its rows in that order, so a single query would sort the whole history. Growing periods avoid that.
+    """
+    filters = {column: value for column, value in (("key_text", key), ("event_type", task)) if value is not None}
+    conditions = "".join(f" AND {column} = %s::text" for column in filters)
+    statement = f"""
+        SELECT {ATTEMPT_COLUMNS} {ATTEMPTS_OF_QUEUE}{conditions} AND ended_at > now() - %s::text::interval
+         ORDER BY a.ended_at DESC, id DESC LIMIT %s"""
+    for period in RECENT_PERIODS:
+        rows = select(db, statement, queue.group, queue.topic, *filters.values(), period, limit)
+        if len(rows) == limit:
+            break
+    return [EndedAttempt.of(row) for row in rows]
 
 
 # ---- changing jobs -----------------------------------------------------------------------------------

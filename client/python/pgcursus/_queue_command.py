@@ -8,7 +8,7 @@ from typing import Any
 import psycopg
 
 from . import _operations as operations
-from ._operations import PARTICIPLES, Action, Backlog, JobFilter, Progress, Subscription
+from ._operations import PARTICIPLES, Action, Backlog, JobFilter, Limit, Page, Progress, Subscription
 from ._output import Fields, Output
 from ._queue_options import QueueOptions
 
@@ -36,6 +36,8 @@ QUEUE_PROPERTIES = {
     "MAX BACKOFF MS": "policy.max_backoff_ms",
     "MAX HOLD MS": "policy.max_hold_ms",
     "MAX RUNNING": "policy.max_running",
+    "MAX RUNNING PER KEY": "policy.max_running_per_key",
+    "HISTORY MS": "policy.history_ms",
 }
 JOB_COLUMNS = {
     "TOPIC": "topic",
@@ -70,6 +72,16 @@ JOB_PROPERTIES = {
     "KEY": "key",
     "PAYLOAD BYTES": "payload_bytes",
     "PAYLOAD": "payload",
+    "RESULT": "result",
+}
+ATTEMPT_COLUMNS = {"ATTEMPT": "attempt", "OUTCOME": "outcome", "STARTED AT": "started_at", "ENDED AT": "ended_at"}
+HISTORY_COLUMNS = {
+    "TOPIC": "topic",
+    "ID": "id",
+    **ATTEMPT_COLUMNS,
+    "KEY": "key",
+    "TASK": "event_type",
+    "ERROR": "error",
 }
 # The states in which --task looks for jobs, as in JobFilter.
 SEARCHED_STATES: dict[Action, list[str | None]] = {
@@ -142,6 +154,8 @@ class QueueCommand:
                 self._list_jobs("dead")
             case "job":
                 self._show_job()
+            case "history":
+                self.output.table(HISTORY_COLUMNS, self._attempt_rows())
             case action:
                 self._change(Action(action))
 
@@ -221,11 +235,12 @@ class QueueCommand:
     def _set_max_running(self) -> None:
         group, max_running = self.options.group, self.options.max_running
         self._existing_topics()
-        operations.set_max_running(self.db, group, max_running)
+        setting: Limit = "max_running_per_key" if self.options.per_key else "max_running"
+        operations.set_limit(self.db, group, setting, max_running)
         if self.output.is_json:
-            self.output.json({"group": group, "max_running": max_running})
+            self.output.json({"group": group, setting: max_running})
         else:
-            self.output.line(f"set max_running of queue {group} to {max_running or 'none'}")
+            self.output.line(f"set {setting} of queue {group} to {max_running or 'none'}")
 
     # ---- reading jobs --------------------------------------------------------------------------------
 
@@ -237,7 +252,7 @@ class QueueCommand:
         queues = self._select(topic_may_be_id=False).queues
         found = 0
         for queue in queues:
-            for page in operations.read_pages(self.db, queue, wanted, self.options.limit):
+            for page in self._pages(queue, wanted):
                 found += len(page.jobs)
                 for job in page.jobs:
                     yield vars(job) | {"topic": queue.topic}
@@ -245,8 +260,35 @@ class QueueCommand:
                     return
             if page.next_page is not None:
                 self.output.notice(f"{queue.topic} may have more jobs; see --limit")
-        if wanted.task is not None and found == 0:
+        if self.options.key is not None and found == 0:
+            self.output.notice('for the ended attempts of a key, use the command "history"')
+        elif wanted.task is not None and found == 0:
             self._report_unknown_task(queues, [wanted.state], may_fail=False)
+
+    def _pages(self, queue: Subscription, wanted: JobFilter) -> Iterator[Page]:
+        """The last page has a next_page if the limit has ended the list."""
+        left = self.options.limit
+        if self.options.key is None:
+            yield from operations.read_pages(self.db, queue, wanted, left)
+            return
+        for page in operations.read_pages_of_key(self.db, queue, wanted, self.options.key):
+            if len(page.jobs) > left:
+                yield Page(page.jobs[:left], next_page="")
+                return
+            yield page
+            left -= len(page.jobs)
+
+    def _attempt_rows(self) -> Iterator[Fields]:
+        queues = self._select(topic_may_be_id=False).queues
+        if not operations.has_history(self.db, self.options.group):
+            raise Failure(EXIT_REJECTED, no_history(self.options.group))
+        limit = self.options.limit
+        for queue in queues:
+            attempts = operations.read_attempts(self.db, queue, limit + 1, key=self.options.key, task=self.options.task)
+            for attempt in attempts[:limit]:
+                yield vars(attempt) | {"topic": queue.topic}
+            if len(attempts) > limit:
+                self.output.notice(f"{queue.topic} has more attempts; see --limit")
 
     def _report_unknown_task(self, queues: list[Subscription], states: list[str | None], *, may_fail: bool) -> None:
         """A change fails only if other tasks have jobs, because the name may then be misspelled."""
@@ -265,12 +307,21 @@ class QueueCommand:
         selection = self._select(topic_may_be_id=False)
         [queue] = selection.queues
         [id] = selection.ids
-        job = operations.read_job(self.db, queue, id)
-        if job is None:
+        history = operations.read_history(self.db, queue, id)
+        if history is None:
             raise Failure(EXIT_REJECTED, f'queue "{queue.group}" has no job {id}, or retention has removed it')
-        self.output.properties(JOB_PROPERTIES, vars(job))
-        if job.state == "completed" and not self.output.is_json:
-            self.output.notice("a queue does not keep the attempts or the end time of a completed job")
+        names = [*ATTEMPT_COLUMNS.values(), "error"]
+        attempts = [{name: getattr(attempt, name) for name in names} for attempt in history.attempts]
+        is_kept = bool(attempts) or operations.has_history(self.db, queue.group)
+        fields = vars(history.job) | {"result": history.result, "history": attempts if is_kept else None}
+        self.output.properties(JOB_PROPERTIES, fields)
+        if self.output.is_json:
+            return
+        if attempts:
+            self.output.line("")
+            self.output.table(ATTEMPT_COLUMNS | {"ERROR": "error"}, attempts)
+        else:
+            self.output.notice("the history has no attempt of this job" if is_kept else no_history(queue.group))
 
     # ---- changing jobs -------------------------------------------------------------------------------
 
@@ -294,8 +345,7 @@ class QueueCommand:
         try:
             for id in selection.ids:
                 is_done = operations.change_batch(self.db, queue, action, [id]).changed > 0
-                job = operations.read_job(self.db, queue, id)
-                state = "unknown" if job is None else job.state
+                state = operations.read_job(self.db, queue, id).state
                 rows.append({"id": id, "is_done": is_done, "state": state, "topic": queue.topic})
         finally:
             if rows:
@@ -322,6 +372,10 @@ class QueueCommand:
         if ids:
             return operations.change_selected(self.db, queue, action, ids)
         return operations.change_matching(self.db, queue, action, JobFilter(task=self.options.task))
+
+
+def no_history(group: str) -> str:
+    return f'queue "{group}" keeps no history of attempts and results: declare its argument history'
 
 
 def sum_backlogs(backlogs: list[Backlog]) -> dict[str, Any]:

@@ -14,7 +14,8 @@ COMMANDS = {
     "list": "list the queues with their jobs by state, and the age of the backlog",
     "describe": "show the retry policy of a queue, and its jobs by topic",
     "jobs": "list the jobs that are not settled",
-    "job": "show a job in any state, with its arguments and its last error",
+    "job": "show a job in any state, with its arguments, its attempts and its result",
+    "history": "list the ended attempts, newest first",
     "dead-letters": "list the dead jobs, newest first",
     "retry": "run dead jobs again, and end the backoff of retrying jobs",
     "cancel": "cancel jobs that are scheduled, waiting or retrying",
@@ -33,9 +34,11 @@ class QueueOptions:
     ids: Sequence[str] = ()
     state: str | None = None
     task: str | None = None
+    key: str | None = None
     all: bool = False
     limit: int = 100
     max_running: int | None = None
+    per_key: bool = False
     json: bool = False
     database: str | None = None
 
@@ -106,7 +109,7 @@ def add_queue_commands(parser: argparse.ArgumentParser, database_help: str) -> l
 
 
 def add_selection(command: argparse.ArgumentParser, name: str) -> None:
-    lists_jobs = name in ("jobs", "dead-letters")
+    lists_jobs = name in ("jobs", "dead-letters", "history")
     changes_jobs = name in ("retry", "cancel", "discard")
     if name != "list":
         command.add_argument("group", metavar="GROUP", help="the queue")
@@ -115,13 +118,15 @@ def add_selection(command: argparse.ArgumentParser, name: str) -> None:
     if lists_jobs or changes_jobs:
         command.add_argument("--task", action=OneValue, help="the jobs of this task")
     if lists_jobs:
-        help = f"show at most N jobs per topic ({QueueOptions.limit}; up to {MAX_LIMIT})"
+        command.add_argument("--key", action=OneValue, help="the jobs with this key")
+        help = f"show at most N rows per topic ({QueueOptions.limit}; up to {MAX_LIMIT})"
         command.add_argument("-n", "--limit", action=OneValue, type=job_limit, metavar="N", help=help)
     if changes_jobs:
         command.add_argument("ids", nargs="*", default=[], metavar="ID", help="a job")
         command.add_argument("--all", action="store_true", help="the jobs of all tasks")
     if name == "limit":
         command.add_argument("max_running", type=running_limit, metavar="N", help="across all workers, or none")
+        command.add_argument("--per-key", action="store_true", help="set max_running_per_key instead")
     if name == "job":
         command.add_argument("ids", nargs=1, metavar="ID", help="the job")
     if name == "jobs":

@@ -105,6 +105,8 @@ def test_the_backlog_is_counted_and_listed_while_nothing_runs(mails, run, rows, 
     for word, limit in ("3", 3), ("none", None):
         assert rows("limit", "mails", word) == [{"group": "mails", "max_running": limit}]
         assert rows("describe", "mails")[0]["policy"]["max_running"] == limit
+        assert rows("limit", "mails", word, "--per-key") == [{"group": "mails", "max_running_per_key": limit}]
+        assert rows("describe", "mails")[0]["policy"]["max_running_per_key"] == limit
 
 
 @pytest.mark.parametrize("level", ["repeatable\\ read", "serializable"])
@@ -139,6 +141,46 @@ def test_an_action_by_task_covers_all_pages_and_no_other_task(mails, rows, comma
     mails.enqueue(count=400)  # change_jobs() takes 200 at a time
     assert rows(command, "mails", "--task=send") == [{"topic": "mails", counted: count, "skipped": 0}]
     assert mails.states(*others) == ["dead", "waiting"]
+
+
+def test_a_job_is_shown_with_its_attempts_and_its_result(mails, run, rows):
+    [unrecorded] = mails.fail("dead")
+    assert "keeps no history" in run("job", "mails", unrecorded).err + run("history", "mails", status=1).err
+    assert rows("job", "mails", unrecorded)[0]["history"] is None
+    mails.db.execute("SELECT pgcursus.configure_queue('mails', history => '1 hour')")
+    assert rows("describe", "mails")[0]["policy"]["history_ms"] == 3600000
+    [id] = mails.fail("retrying", HOSTILE)
+    run("retry", "mails", id)
+    call = "SELECT pgcursus.acknowledge(receipt, result => to_jsonb(%s::text)) FROM pgcursus.take('mails', 'mails')"
+    mails.db.execute(call, [HOSTILE])
+    [job] = rows("job", "mails", id)
+    assert [(row["attempt"], row["outcome"], row["error"]) for row in job["history"]] == [
+        (1, "failed", HOSTILE),
+        (2, "completed", None),
+    ]
+    assert json.loads(job["result"]) == HOSTILE
+    for command in ["job", "mails", id], ["history", "mails"]:
+        text = run(*command).out
+        assert "failed" in text and text.replace("\n", "").isprintable()
+
+
+@pytest.mark.parametrize("key", ["ann", "€" * 400], ids=["short", "long"])
+def test_the_jobs_of_a_key_are_found(mails, run, rows, key, monkeypatch):
+    def enqueue():
+        """Returns the IDs of the key."""
+        call = "SELECT pgcursus.publish('mails', k, 'x') FROM unnest(%s::text[]) k"
+        return [id for (id,) in mails.db.execute(call, [[key, key + "2"] * 2])][::2]
+
+    monkeypatch.setattr(_operations, "MAX_PAGE_SIZE", 3)
+    mails.db.execute("SELECT pgcursus.configure_queue('mails', history => '1 hour')")
+    dead = enqueue()
+    mails.fail("dead", count=0)
+    waiting = enqueue()
+    for command, ids in {"jobs": waiting, "dead-letters": dead[::-1], "history": dead[::-1]}.items():
+        assert [row["id"] for row in rows(command, "mails", "--key", key)] == ids
+        limited = run(command, "mails", "--key", key, "-n1")
+        assert len(limited.out.splitlines()) == 2 and "see --limit" in limited.err
+    assert rows("history", "mails", "--key", key, "--task=other") == []
 
 
 def test_an_unclear_selection_changes_nothing(mails, run):

@@ -6,7 +6,7 @@ import re
 import unicodedata
 from typing import Any
 
-from .._operations import JobDetails
+from .._operations import MAX_VALUE_BYTES, EndedAttempt, JobDetails
 
 # An escaped backslash is matched too, so that a "u" after it is left alone (RFC 8259, section 7).
 _ESCAPE = re.compile(r"\\\\|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}|\\u[0-9a-fA-F]{4}")
@@ -21,9 +21,21 @@ def displayed(job: JobDetails) -> dict[str, Any]:
     fields: dict[str, Any] = vars(job) | {"summary": (job.error or "").partition("\n")[0]}
     fields["headers"] = list((job.headers or {}).items())  # in a template, a header "items" would hide the method
     fields["key"] = _readable(job.key)
+    fields["searchable_key"] = job.key if isinstance(job.key, str) else None
     is_cut = isinstance(job.payload, str) and len(job.payload.encode()) < (job.payload_bytes or 0)
     fields["payload"] = _readable(job.payload, is_cut)
     return fields
+
+
+def displayed_attempt(attempt: EndedAttempt) -> dict[str, Any]:
+    summary, _, details = (attempt.error or "").partition("\n")
+    return vars(attempt) | {"summary": summary, "details": details}
+
+
+def displayed_result(result: str | None) -> str | None:
+    if result is None or len(result) <= MAX_VALUE_BYTES:
+        return result
+    return f"{result[:MAX_VALUE_BYTES]}…"
 
 
 def _readable(value: str | bytes | None, is_cut: bool = False) -> str | None:

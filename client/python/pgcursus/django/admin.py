@@ -24,7 +24,7 @@ from django.urls import path, reverse
 from .. import _operations as operations
 from .._operations import LISTED_STATES, PARTICIPLES, Action, JobFilter, Progress, Subscription
 from . import load_queues
-from ._display import displayed
+from ._display import displayed, displayed_attempt, displayed_result
 from .models import Queue
 
 # After these times, a request ends with the offer to continue.
@@ -32,6 +32,7 @@ _SEARCH_SECONDS = 0.5
 _SELECT_SECONDS = 5.0
 _CHANGE_SECONDS = 10.0
 _MAX_COUNTED_JOBS = 10_000  # for the total of a list
+_MAX_SHOWN_ATTEMPTS = 100  # of a job; each can have an error of 4,000 characters
 _MAX_SELECTED_JOBS = 50_000  # their IDs fit into Django's default DATA_UPLOAD_MAX_MEMORY_SIZE
 
 _ACTIONS_BY_STATE = {
@@ -98,6 +99,7 @@ class QueueAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # generic only in
             path("", self._guard(self._overview), name="pgcursus_queue_changelist"),
             path("<object_id>/", self._guard(self._list_jobs), name="pgcursus_queue_change"),
             path("<object_id>/job/", self._guard(self._show_job), name="pgcursus_queue_job"),
+            path("<object_id>/key/", self._guard(self._show_key), name="pgcursus_queue_key"),
             path("<object_id>/apply/", self._guard(self._apply), name="pgcursus_queue_apply"),
             path("<object_id>/pause/", self._guard(self._pause), name="pgcursus_queue_pause"),
             path("<object_id>/history/", self._guard(self.history_view), name="pgcursus_queue_history"),
@@ -186,21 +188,50 @@ class QueueAdmin(admin.ModelAdmin):  # type: ignore[type-arg]  # generic only in
         queue = _find_queue(object_id)
         id = request.GET.get("id", "").strip()
         try:
-            job = operations.read_job(connection, queue, operations.parse_id(id))
+            history = operations.read_history(connection, queue, operations.parse_id(id))
         except ValueError:
-            job = None
-        if job is None:
+            history = None
+        if history is None:
             self.message_user(request, f'The queue has no job "{id}", or retention has removed it.', messages.WARNING)
             return HttpResponseRedirect(self._list_url(queue, JobFilter()))
+        job = history.job
         return self._render(
             request,
             "job",
             f"Job {job.id}",
             queue=queue,
             job=displayed(job),
+            result=displayed_result(history.result),
+            attempts=[displayed_attempt(attempt) for attempt in history.attempts[-_MAX_SHOWN_ATTEMPTS:]],
+            attempt_count=len(history.attempts),
+            has_history=bool(history.attempts) or operations.has_history(connection, queue.group),
             apply_url=self._list_url(queue, JobFilter(job.state), view="apply"),
             max_bytes=operations.MAX_VALUE_BYTES,
             actions=self._allowed_actions(request, job.state),
+        )
+
+    def _show_key(self, request: HttpRequest, object_id: str) -> HttpResponse:
+        queue = _find_queue(object_id)
+        key = request.GET.get("key", "")
+        limit = self.list_per_page
+        attempts = operations.read_attempts(connection, queue, limit + 1, key=key)
+        deadline = time.monotonic() + _SELECT_SECONDS
+        jobs = []
+        for page in operations.read_pages_of_key(connection, queue, JobFilter(), key):
+            jobs += page.jobs
+            if len(jobs) > limit or time.monotonic() >= deadline:
+                break
+        return self._render(
+            request,
+            "key",
+            "Jobs of a key",
+            queue=queue,
+            key=key,
+            jobs=[displayed(job) for job in jobs[:limit]],
+            may_have_more_jobs=len(jobs) > limit or page.next_page is not None,
+            attempts=[displayed_attempt(attempt) for attempt in attempts[:limit]],
+            has_more_attempts=len(attempts) > limit,
+            has_history=bool(attempts) or operations.has_history(connection, queue.group),
         )
 
     # ---- actions -------------------------------------------------------------------------------------
