@@ -156,6 +156,24 @@ def test_an_action_on_all_jobs_changes_only_those_that_it_has_counted(shop, brow
     assert count_jobs(shop, "waiting") == 1
 
 
+def test_an_operator_finds_the_jobs_of_a_key_and_reads_why_one_has_failed(shop, browser, jobs_url):
+    take = "FROM pgcursus.take('default', 'default')"
+    publish = f"SELECT pgcursus.publish('default', '<b>ann</b>', '{{}}', event_type => '{TASK}')"
+    [[job]] = sql(shop.dsn, publish)
+    sql(shop.dsn, "CALL pgcursus.drain_outbox()")
+    sql(shop.dsn, f"SELECT pgcursus.retry(receipt, '0', E'OSError: down\\n  in <i>connect</i>', 5) {take}")
+    sql(shop.dsn, f"""SELECT pgcursus.acknowledge(receipt, result => '{{"sent": "<u>1</u>"}}') {take}; {publish}""")
+    browser.driver.get(jobs_url)
+    browser.fill("Key", "<b>ann</b>\n")
+    browser.see("waiting", "OSError: down", "completed")
+    check_layout(browser, "key")
+    browser.click(job)
+    browser.see('{"sent": "<u>1</u>"}', "Jobs of this key")
+    browser.driver.find_element("css selector", "#content summary").click()
+    browser.see("in <i>connect</i>")
+    check_layout(browser, "attempts")
+
+
 def test_a_queue_is_paused_and_resumed(shop, browser, jobs_url):
     paused = "SELECT paused FROM pgcursus.queue_configs"
     browser.driver.get(f"{jobs_url}?state=waiting")

@@ -18,15 +18,23 @@ if TYPE_CHECKING:
 DEFAULT_MAX_ATTEMPTS = 12  # with the default backoff, the last one comes after about 35 minutes
 DEFAULT_BACKOFF_SECONDS = 1
 DEFAULT_MAX_BACKOFF_SECONDS = 3600
-UNLIMITED = -1  # as max_running
+DEFAULT_HISTORY_SECONDS = 7 * 86400
+MAX_HISTORY_DAYS = 3650  # what configure_queue() accepts
+MAX_RUNNING_PER_KEY = 1000  # likewise
+UNLIMITED = -1  # as max_running or max_running_per_key
 
 STORED = """
-    SELECT EXISTS (SELECT FROM pgcursus.topics t WHERE t.topic = %s) AS has_topic,
+    SELECT (SELECT t.partitions FROM pgcursus.topics t WHERE t.topic = %s),
            (SELECT bool_and(p.end_offset = 0) FROM pgcursus.partitions p WHERE p.topic = %s),
            EXISTS (SELECT FROM pgcursus.groups g WHERE g."group" = %s AND %s = ANY (g.topics)) AS is_subscribed,
            c.max_attempts, extract(epoch FROM c.backoff)::float8 AS backoff,
-           extract(epoch FROM c.max_backoff)::float8 AS max_backoff, c.ordered, c.max_running, c.paused,
+           extract(epoch FROM c.max_backoff)::float8 AS max_backoff, c.ordered, c.max_running,
+           c.max_running_per_key, extract(epoch FROM c.history)::float8 AS history, c.paused,
            %s = ANY (c.lost_topics) AS was_deleted,
+           (SELECT min(o."group")
+              FROM pgcursus.queue_configs o
+              JOIN pgcursus.groups g USING ("group")
+             WHERE o."group" <> %s AND %s = ANY (g.topics) AND (o.ordered OR o.max_running_per_key IS NOT NULL)),
            (SELECT json_object_agg(s.name, json_build_object('cron', s.cron, 'time_zone', s.time_zone,
                                                              'task', s.event_type, 'arguments', s.payload_text,
                                                              'key', s.key_text, 'headers', s.headers))::text
@@ -34,9 +42,11 @@ STORED = """
              WHERE starts_with(s.name, %s))
       FROM (SELECT) one
       LEFT JOIN pgcursus.queue_configs c ON c."group" = %s"""
-CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, settings => %s::text::jsonb, if_not_exists => true)"
+CREATE_TOPIC = "SELECT pgcursus.create_topic(%s, %s::int, settings => %s::text::jsonb, if_not_exists => true)"
+ADD_PARTITIONS = "SELECT pgcursus.alter_topic(%s, partitions => %s::int)"
 CONFIGURE = """SELECT pgcursus.configure_queue(%s, topic => %s, max_attempts => %s, backoff => %s, max_backoff => %s,
-                                               ordered => %s, max_running => %s)"""
+                                               ordered => %s, max_running => %s, max_running_per_key => %s,
+                                               history => %s)"""
 SCHEDULE = """SELECT pgcursus.schedule(%s, %s, %s, %s, payload => %s::text, event_type => %s, key => %s::text,
                                        headers => %s::text::jsonb)"""
 PYTHON_SCHEDULES = "SELECT name FROM pgcursus.schedules WHERE starts_with(name, 'python:') ORDER BY name"
@@ -70,23 +80,42 @@ class Settings:
     max_backoff: float | None
     ordered: bool | None
     max_running: int | None
+    max_running_per_key: int | None
+    history: float | None
 
     def with_defaults(self) -> Settings:
         backoff = DEFAULT_BACKOFF_SECONDS if self.backoff is None else self.backoff
         max_backoff = max(DEFAULT_MAX_BACKOFF_SECONDS, backoff) if self.max_backoff is None else self.max_backoff
-        max_attempts = self.max_attempts or DEFAULT_MAX_ATTEMPTS
-        return Settings(max_attempts, backoff, max_backoff, bool(self.ordered), self.max_running or UNLIMITED)
+        return Settings(
+            max_attempts=self.max_attempts or DEFAULT_MAX_ATTEMPTS,
+            backoff=backoff,
+            max_backoff=max_backoff,
+            ordered=bool(self.ordered),
+            max_running=self.max_running or UNLIMITED,
+            max_running_per_key=self.max_running_per_key or UNLIMITED,
+            history=DEFAULT_HISTORY_SECONDS if self.history is None else self.history,
+        )
+
+    def applied_to(self, stored: Settings | None) -> Settings:
+        """The settings that are in effect once these are stored."""
+        declared = {name: value for name, value in vars(self).items() if value is not None}
+        return dataclasses.replace(stored or self, **declared).with_defaults()
 
 
 @dataclasses.dataclass(frozen=True)
 class StoredQueue:
-    has_topic: bool
+    partitions: int | None  # None if the topic does not exist
     is_topic_unused: bool  # no record has been appended to it
     is_subscribed: bool  # the group, to the topic
     settings: Settings | None  # None if the group has none
     is_paused: bool
     was_deleted: bool  # and has not been started again
+    keyed_group: str | None  # another queue of the topic that is ordered, or has a limit per key
     schedules: dict[str, Schedule]
+
+    @property
+    def has_topic(self) -> bool:
+        return self.partitions is not None
 
     @property
     def should_subscribe(self) -> bool:
@@ -97,19 +126,20 @@ class StoredQueue:
     def call(queue: Queue) -> Call:
         """The statement whose rows of() converts."""
         topic, group = queue.name, queue.group
-        return Call(STORED, [topic, topic, group, topic, topic, queue._schedule_prefix, group])
+        return Call(STORED, [topic, topic, group, topic, topic, group, topic, queue._schedule_prefix, group])
 
     @classmethod
     def of(cls, rows: list[Row]) -> StoredQueue:
-        [(has_topic, is_topic_unused, is_subscribed, *settings, is_paused, was_deleted, schedules)] = rows
+        [(partitions, is_topic_unused, is_subscribed, *settings, is_paused, was_deleted, keyed_group, schedules)] = rows
         stored = Settings(*settings)
         return cls(
-            has_topic=has_topic,
+            partitions=partitions,
             is_topic_unused=bool(is_topic_unused),
             is_subscribed=is_subscribed,
             settings=None if stored.max_attempts is None else stored,
             is_paused=bool(is_paused),
             was_deleted=bool(was_deleted),
+            keyed_group=keyed_group,
             schedules={name: Schedule(**fields) for name, fields in json.loads(schedules or "{}").items()},
         )
 
@@ -118,6 +148,7 @@ class StoredQueue:
 class Difference:
     finding: str  # for a worker's log
     change: str | None  # what store() does about it. None: it keeps the stored value
+    is_conflict: bool = False  # the declaration cannot take effect, so store() refuses it
 
 
 # ---- comparing
@@ -139,7 +170,9 @@ def compare(queue: Queue, stored: StoredQueue) -> list[Difference]:
         )
         change = f'subscribed group "{queue.group}"' if stored.should_subscribe else None
         differences.append(Difference(finding, change))
+    differences += compare_partitions(queue, stored)
     differences += compare_settings(declared_settings(queue), stored.settings)
+    differences += find_conflicts(queue, stored)
     differences += compare_schedules(queue._schedules, stored.schedules)
     if stored.is_paused:
         differences.append(Difference("it is paused, so no job runs until it is resumed", change=None))
@@ -151,8 +184,49 @@ def declared_settings(queue: Queue) -> Settings:
         return None if duration is None else round(seconds(duration), 3)
 
     return Settings(
-        queue.max_attempts, as_stored(queue.backoff), as_stored(queue.max_backoff), queue.ordered, queue.max_running
+        max_attempts=queue.max_attempts,
+        backoff=as_stored(queue.backoff),
+        max_backoff=as_stored(queue.max_backoff),
+        ordered=queue.ordered,
+        max_running=queue.max_running,
+        max_running_per_key=queue.max_running_per_key,
+        history=as_stored(queue.history),
     )
+
+
+def compare_partitions(queue: Queue, stored: StoredQueue) -> list[Difference]:
+    """New partitions move keys. The older jobs of a key stay behind, where neither order nor a limit covers them."""
+    if queue.partitions is None or stored.partitions is None or queue.partitions == stored.partitions:
+        return []
+    finding = f"partitions is {queue.partitions} in the code, but {stored.partitions} in the database"
+    if queue.partitions < stored.partitions:
+        return [conflict(f"{finding}, and a topic cannot lose partitions: declare partitions={stored.partitions}")]
+    settings = declared_settings(queue).applied_to(stored.settings)
+    is_keyed = settings.ordered or settings.max_running_per_key != UNLIMITED
+    keyed_group = queue.group if is_keyed else stored.keyed_group
+    if keyed_group is None:
+        return [Difference(finding, f"changed partitions from {stored.partitions} to {queue.partitions}")]
+    problem = f'adding partitions moves keys, which breaks the order or the limit per key of queue "{keyed_group}"'
+    remedy = f"SELECT pgcursus.alter_topic('{queue.name}', partitions => {queue.partitions})"
+    return [conflict(f"{finding}, and {problem}: stop enqueueing, let its jobs finish, and then run {remedy}")]
+
+
+def find_conflicts(queue: Queue, stored: StoredQueue) -> list[Difference]:
+    """Finds the declarations that an omitted setting defeats with its stored value."""
+    settings = declared_settings(queue).applied_to(stored.settings)
+    conflicts = []
+    if settings.ordered and (queue.max_running_per_key or UNLIMITED) > 1:
+        problem = f"max_running_per_key is {queue.max_running_per_key} in the code, but the queue is ordered"
+        conflicts.append(conflict(f"{problem} in the database: declare ordered=False"))
+    storing = [task.name for task in queue.tasks.values() if task.store_result]
+    if storing and settings.history == 0:
+        problem = f'task "{storing[0]}" has store_result, but the queue has no history in the database'
+        conflicts.append(conflict(f"{problem}: declare one, such as history=timedelta(days=7)"))
+    return conflicts
+
+
+def conflict(finding: str) -> Difference:
+    return Difference(finding, change=None, is_conflict=True)
 
 
 def compare_settings(declared: Settings, stored: Settings | None) -> list[Difference]:
@@ -207,8 +281,14 @@ def store(db: Database, queue: Queue) -> list[str]:
     """Implements Queue.create()."""
     call = StoredQueue.call(queue)
     stored = StoredQueue.of(query(db, call.statement, *call.parameters))
+    differences = compare(queue, stored)
+    for difference in differences:
+        if difference.is_conflict:
+            raise ValueError(f'queue "{queue.name}": {difference.finding}')
     if not stored.has_topic:
-        query(db, CREATE_TOPIC, queue.name, json.dumps({"pgcursus.declared.queues": [queue.group]}))
+        query(db, CREATE_TOPIC, queue.name, queue.partitions, json.dumps({"pgcursus.declared.queues": [queue.group]}))
+    elif queue.partitions not in (None, stored.partitions):
+        query(db, ADD_PARTITIONS, queue.name, queue.partitions)
     store_settings(db, queue, stored)
     for name in stored.schedules.keys() - queue._schedules.keys():
         query(db, UNSCHEDULE, name)
@@ -216,7 +296,7 @@ def store(db: Database, queue: Queue) -> list[str]:
         headers = None if schedule.headers is None else json.dumps(schedule.headers)
         record = [schedule.arguments, schedule.task, schedule.key, headers]
         query(db, SCHEDULE, name, queue.name, schedule.cron, schedule.time_zone, *record)
-    return [f'queue "{queue.name}": {each.change or each.finding}' for each in compare(queue, stored)]
+    return [f'queue "{queue.name}": {each.change or each.finding}' for each in differences]
 
 
 def store_all(db: Database, queues: list[Queue]) -> list[str]:
@@ -235,6 +315,9 @@ def store_settings(db: Database, queue: Queue, stored: StoredQueue) -> None:
     max_attempts = queue.max_attempts
     if max_attempts is None and stored.settings is None:
         max_attempts = DEFAULT_MAX_ATTEMPTS
-    backoff = interval(queue.backoff)
-    max_backoff = interval(queue.max_backoff)
-    query(db, CONFIGURE, queue.group, topic, max_attempts, backoff, max_backoff, queue.ordered, queue.max_running)
+    history = queue.history
+    if history is None and stored.settings is None:
+        history = DEFAULT_HISTORY_SECONDS
+    retries = [max_attempts, interval(queue.backoff), interval(queue.max_backoff)]
+    limits = [queue.ordered, queue.max_running, queue.max_running_per_key]
+    query(db, CONFIGURE, queue.group, topic, *retries, *limits, interval(history))

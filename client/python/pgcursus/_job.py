@@ -3,17 +3,20 @@
 import contextlib
 import contextvars
 import dataclasses
+import json
 import logging
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, timezone
-from typing import Literal, TypeAlias
+from typing import Any, Literal, TypeAlias
 
-from ._database import AsyncDatabase, Database, Duration, query, query_async, seconds
+from ._database import AsyncDatabase, Call, Database, Duration, Row, query, query_async, seconds
 from ._operations import Action, Subscription, change_job, change_job_async
+from ._result import UNSTORABLE, Result, refusal_of
 
 log = logging.getLogger("pgcursus")
 
 MAX_DELAY_SECONDS = 365 * 86400  # what retry() and postpone() accept
+NO_RESULT = sentinel("NO_RESULT")  # None is a result
 
 Headers: TypeAlias = dict[str, str | bytes | None]  # bytes: not text that PostgreSQL can store
 
@@ -27,6 +30,30 @@ def bounded(delay: Duration) -> timedelta:
 
 class PermanentError(Exception):
     """A task raises this if another attempt cannot succeed. The job becomes a dead letter at once."""
+
+
+class UnstorableResult(PermanentError):
+    """The task has done its work, which another attempt would repeat."""
+
+
+@contextlib.contextmanager
+def encoding_result() -> Iterator[None]:
+    try:
+        yield
+    except Exception as error:
+        raise UnstorableResult(f"{UNSTORABLE}: {error}") from error
+
+
+@contextlib.contextmanager
+def storing_result(result: Result | None) -> Iterator[None]:
+    """Surrounds an acknowledgement on the application's connection."""
+    try:
+        yield
+    except Exception as error:
+        refusal = None if result is None else refusal_of(error)
+        if refusal is None:
+            raise
+        raise UnstorableResult(refusal.message) from error
 
 
 class RetryError(Exception):
@@ -68,7 +95,29 @@ class JobStatus:
     duplicate_of: int | None = None  # the job that has used its idempotency key
 
 
+class NoResultError(Exception):
+    """Job.result() raises this if the job has no result, or none yet. `status` tells which."""
+
+    def __init__(self, id: int, status: JobStatus) -> None:
+        super().__init__(id, status)
+        self.id = id
+        self.status = status
+
+    def __str__(self) -> str:
+        match self.status.state:
+            case "completed":
+                reason = "its task does not have store_result, or the queue's history no longer has the job"
+            case "dead":
+                reason = "it is dead: " + (self.status.error or "no error is stored").partition("\n")[0]
+            case "cancelled" | "unknown":
+                reason = f"it is {self.status.state}"
+            case _:
+                return f"job {self.id} has no result yet: it is {self.status.state}"
+        return f"job {self.id} has no result: {reason}"
+
+
 STATUS = "SELECT state, attempts, error, until, duplicate_of FROM pgcursus.job_status(%s, %s, %s)"
+RESULT = "SELECT state, attempts, error, until, duplicate_of, result::text FROM pgcursus.job_status(%s, %s, %s)"
 ACKNOWLEDGE = "SELECT pgcursus.acknowledge(%s::text)"
 
 
@@ -85,6 +134,13 @@ class Job:
 
     async def status_async(self, db: AsyncDatabase) -> JobStatus:
         return JobStatus(*(await query_async(db, STATUS, self.group, self.topic, self.id))[0])
+
+    def result(self, db: Database) -> Any:
+        """Returns the stored return value of the task, which may be None. It raises NoResultError instead of waiting."""
+        return self._result_of(query(db, RESULT, self.group, self.topic, self.id)[0])
+
+    async def result_async(self, db: AsyncDatabase) -> Any:
+        return self._result_of((await query_async(db, RESULT, self.group, self.topic, self.id))[0])
 
     def cancel(self, db: Database) -> bool:
         """Returns True if the job will not run once the transaction commits. A running job cannot be cancelled."""
@@ -111,6 +167,12 @@ class Job:
     def _subscription(self) -> Subscription:
         return Subscription(self.group, self.topic)
 
+    def _result_of(self, row: Row) -> Any:
+        *status, text = row
+        if text is None:
+            raise NoResultError(self.id, JobStatus(*status))
+        return json.loads(text)
+
 
 @dataclasses.dataclass
 class RunningJob(Job):
@@ -126,6 +188,7 @@ class RunningJob(Job):
     is_acknowledged: bool = False
     # Tells the worker about each change of is_acknowledged.
     _on_acknowledgement: Callable[[bool], None] | None = dataclasses.field(default=None, repr=False, compare=False)
+    _needs_result: bool = dataclasses.field(default=False, repr=False, compare=False)  # its task has store_result
 
     def __str__(self) -> str:
         task = str(self.task)
@@ -145,17 +208,33 @@ class RunningJob(Job):
         except (ValueError, OverflowError):
             return None
 
-    def acknowledge(self, db: Database) -> None:
+    def acknowledge(self, db: Database, *, result: object = NO_RESULT) -> None:
         """Completes the job in the transaction of `db`, so that its writes are stored exactly once.
 
-        It raises the driver's error if the job has lost its lease.
+        `result` takes the place of the task's return value, which comes too late. A task with store_result must pass it.
+        The call raises PermanentError if the result cannot be stored, and the driver's error if the job has lost its lease.
         """
-        with self._acknowledging():
-            query(db, ACKNOWLEDGE, self.receipt)
+        encoded = self._encode_result(result)
+        call = self._acknowledgement(encoded)
+        with self._acknowledging(), storing_result(encoded):
+            query(db, call.statement, *call.parameters)
 
-    async def acknowledge_async(self, db: AsyncDatabase) -> None:
-        with self._acknowledging():
-            await query_async(db, ACKNOWLEDGE, self.receipt)
+    async def acknowledge_async(self, db: AsyncDatabase, *, result: object = NO_RESULT) -> None:
+        encoded = self._encode_result(result)
+        call = self._acknowledgement(encoded)
+        with self._acknowledging(), storing_result(encoded):
+            await query_async(db, call.statement, *call.parameters)
+
+    def _encode_result(self, value: object) -> Result | None:
+        if value is not NO_RESULT:
+            with encoding_result():
+                return Result.of(value)
+        if self._needs_result:
+            raise UnstorableResult(f"{UNSTORABLE}: a task with store_result must call acknowledge(db, result=...)")
+        return None
+
+    def _acknowledgement(self, result: Result | None) -> Call:
+        return Call(ACKNOWLEDGE, [self.receipt]) if result is None else result.call(self.group, self.receipt)
 
     @contextlib.contextmanager
     def _acknowledging(self) -> Iterator[None]:

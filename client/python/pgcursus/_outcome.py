@@ -5,6 +5,7 @@ import enum
 
 from ._database import Call, Duration, interval
 from ._job import PermanentError, Postpone, RetryError, RunningJob
+from ._result import Result, refusal_of
 from ._traceback import describe, first_member
 
 
@@ -26,10 +27,11 @@ class Outcome:
     delay: Duration | None = None  # None: the queue's backoff
     is_out_of_memory: bool = False
     may_be_last: bool = True  # False: something else may have caused the failure, so it must not dead-letter the job
+    result: Result | None = None  # for ACKNOWLEDGE
 
     @classmethod
-    def of_success(cls, job: RunningJob) -> "Outcome":
-        return cls(Action.NONE if job.is_acknowledged else Action.ACKNOWLEDGE)
+    def of_success(cls, job: RunningJob, result: Result | None) -> "Outcome":
+        return cls(Action.NONE) if job.is_acknowledged else cls(Action.ACKNOWLEDGE, result=result)
 
     @classmethod
     def of_error(cls, error: BaseException) -> "Outcome":
@@ -53,11 +55,22 @@ class Outcome:
             return job.attempt >= self._max_attempts(job)
         return self.action is Action.REJECT
 
+    def without_refused_result(self, error: Exception) -> "Outcome | None":
+        """The outcome to store instead if `error`, from call(), means that the database refuses the result."""
+        refusal = refusal_of(error)
+        if self.result is None or refusal is None:
+            return None
+        if self.result.is_optional and refusal.lacks_history:
+            return Outcome(Action.ACKNOWLEDGE)
+        return Outcome(Action.REJECT, refusal.message)
+
     def call(self, job: RunningJob) -> Call:
         """The statement that settles the job."""
         match self.action:
-            case Action.ACKNOWLEDGE | Action.RELEASE:
-                return Call(f"SELECT pgcursus.{self.action.value}(%s::text)", [job.receipt])
+            case Action.ACKNOWLEDGE:
+                return job._acknowledgement(self.result)
+            case Action.RELEASE:
+                return Call("SELECT pgcursus.release(%s::text)", [job.receipt])
             case Action.POSTPONE:
                 return Call("SELECT pgcursus.postpone(%s, %s::interval)", [job.receipt, interval(self.delay)])
             case Action.RETRY:

@@ -14,10 +14,19 @@ from datetime import timedelta
 from typing import Any, ParamSpec, TypeVar, overload
 
 from ._database import AsyncDatabase, Call, Database, Duration, Row, query, query_async, seconds
-from ._declaration import DEFAULT_BACKOFF_SECONDS, DEFAULT_MAX_BACKOFF_SECONDS, UNLIMITED, Schedule, store
+from ._declaration import (
+    DEFAULT_BACKOFF_SECONDS,
+    DEFAULT_MAX_BACKOFF_SECONDS,
+    MAX_HISTORY_DAYS,
+    MAX_RUNNING_PER_KEY,
+    UNLIMITED,
+    Schedule,
+    store,
+)
 from ._job import MAX_DELAY_SECONDS, Headers, Job, NewJob, PermanentError, RunningJob, running_job
 from ._outcome import Outcome
-from ._task import Policy, Task, importable_name
+from ._result import Result
+from ._task import Policy, Task, importable_name, is_duration
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -92,12 +101,34 @@ def first_duration(*durations: Duration | None) -> float:
     return next(seconds(duration) for duration in durations if duration is not None)
 
 
+def check_limit_per_key(limit: int | None, ordered: bool | None) -> None:
+    if limit is None:
+        return
+    if type(limit) is not int or not (1 <= limit <= MAX_RUNNING_PER_KEY or limit == UNLIMITED):
+        expected = f"an integer from 1 to {MAX_RUNNING_PER_KEY}, or -1 for no limit"
+        raise ValueError(f"invalid max_running_per_key {limit!r}: expected {expected}")
+    if ordered and limit > 1:
+        raise ValueError(f"invalid max_running_per_key {limit}: an ordered queue runs one job of a key at a time")
+
+
+def check_history(history: Duration | None) -> None:
+    if history is None:
+        return
+    is_valid = is_duration(history) and not isinstance(history, bool)
+    if not is_valid or not (seconds(history) == 0 or 1 <= seconds(history) <= MAX_HISTORY_DAYS * 86400):
+        expected = f"a number of seconds or a timedelta, from 1 second to {MAX_HISTORY_DAYS} days, or 0 for none"
+        raise ValueError(f"invalid history {history!r}: expected {expected}")
+
+
 class Queue:
     """The topic `name`, and the group that works on it, which by default has the same name.
 
     `timeout` limits each attempt, unless the task has its own. create() passes `max_attempts`, `backoff`, `max_backoff`,
-    `ordered` and `max_running` to configure_queue(), where None keeps the current value. `max_running` limits the jobs that
-    all workers run at once, and -1 removes that limit.
+    `ordered`, `max_running`, `max_running_per_key` and `history` to configure_queue(), where None keeps the current value.
+    `max_running` limits the jobs that all workers run at once, `max_running_per_key` those of each key, and -1 removes
+    either limit. Ended attempts and their results are kept for `history`: by default seven days, and none if it is 0.
+
+    `partitions` is the topic's number of partitions. create() adds missing ones, unless the queue depends on its keys.
 
     The hooks return context managers. `lifespan` surrounds all jobs of a worker's process, and may be asynchronous.
     `around_enqueue` surrounds the statement that enqueues a list of jobs, and `around_job` each attempt.
@@ -116,6 +147,9 @@ class Queue:
         max_backoff: Duration | None = None,
         ordered: bool | None = None,
         max_running: int | None = None,
+        max_running_per_key: int | None = None,
+        history: Duration | None = None,
+        partitions: int | None = None,
         lifespan: Callable[[], AbstractContextManager[Any] | AbstractAsyncContextManager[Any]] = contextlib.nullcontext,
         around_enqueue: Callable[[list[NewJob]], AbstractContextManager[Any]] = contextlib.nullcontext,
         around_job: Callable[[RunningJob], AbstractContextManager[Any]] = contextlib.nullcontext,
@@ -123,6 +157,10 @@ class Queue:
         Policy(timeout or 0, max_attempts, backoff, max_backoff)  # validates them
         if max_running is not None and (type(max_running) is not int or (max_running < 1 and max_running != UNLIMITED)):
             raise ValueError(f"invalid max_running {max_running!r}: expected a positive int, or -1 for no limit")
+        check_limit_per_key(max_running_per_key, ordered)
+        check_history(history)
+        if partitions is not None and (type(partitions) is not int or partitions < 1):
+            raise ValueError(f"invalid partitions {partitions!r}: expected a positive int")
         self.name = name
         self.group = group or name
         self.timeout = timeout
@@ -131,6 +169,9 @@ class Queue:
         self.max_backoff = max_backoff
         self.ordered = ordered
         self.max_running = max_running
+        self.max_running_per_key = max_running_per_key
+        self.history = history
+        self.partitions = partitions
         self.lifespan = lifespan
         self.around_enqueue = around_enqueue
         self.around_job = around_job
@@ -140,7 +181,8 @@ class Queue:
     def create(self, db: Database) -> list[str]:
         """Creates the topic for this group alone if it is missing, and stores the queue's settings and schedules.
 
-        The result has a sentence for each change, and for each stored setting that differs but is kept.
+        The result has a sentence for each change, and for each stored setting that differs but is kept. If the
+        declaration cannot take effect, it raises ValueError and changes nothing.
         """
         return store(db, self)
 
@@ -154,6 +196,7 @@ class Queue:
         /,
         *,
         name: str | None = None,
+        store_result: bool = False,
         timeout: Duration | None = None,
         max_attempts: int | None = None,
         backoff: Duration | None = None,
@@ -161,12 +204,19 @@ class Queue:
     ) -> Callable[[Callable[P, R]], Task[P, R]]:
         ...
 
-    def task(self, function: Any = None, /, *, name: str | None = None, **limits: Any) -> Any:
-        """A decorator that declares a task. `name` defaults to the function's module and name."""
+    def task(
+        self, function: Any = None, /, *, name: str | None = None, store_result: bool = False, **limits: Any
+    ) -> Any:
+        """A decorator that declares a task. `name` defaults to the function's module and name.
+
+        With `store_result`, the queue's history keeps the return value for Job.result().
+        """
         policy = Policy(**limits)
 
         def declare(function: Callable[P, R]) -> Task[P, R]:
-            task = Task(self, name or importable_name(function), function, policy)
+            task = Task(self, name or importable_name(function), function, policy, store_result=store_result)
+            if store_result and self._declines_history:
+                raise ValueError(f'task "{task.name}" has store_result, but queue "{self.name}" has history=0')
             if task.name in self.tasks:
                 raise ValueError(f'queue "{self.name}" already has a task "{task.name}"')
             for parameter in inspect.signature(function).parameters.values():
@@ -216,6 +266,10 @@ class Queue:
     def job(self, id: int) -> Job:
         """Returns the handle for a stored `Job.id`."""
         return Job(self.group, self.name, id)
+
+    @property
+    def _declines_history(self) -> bool:
+        return self.history is not None and seconds(self.history) == 0
 
     @property
     def _schedule_prefix(self) -> str:
@@ -285,9 +339,9 @@ class Queue:
         task = self._find_task(name)
         return Policy() if task is None else task.policy
 
-    def _decode(self, job: RunningJob) -> dict[str, Any]:
+    def _decode(self, payload: bytes | None) -> dict[str, Any]:
         try:
-            arguments = json.loads(job.payload or b"{}")
+            arguments = json.loads(payload or b"{}")
         except (ValueError, RecursionError) as error:
             raise PermanentError(f"invalid job: the payload is not JSON: {error}") from None
         if not isinstance(arguments, dict):
@@ -299,10 +353,11 @@ class Queue:
         """Surrounds an attempt, and yields its task and arguments."""
         if not job.task:
             raise PermanentError("invalid job: the record has no event type, which names the task")
-        arguments = self._decode(job)
+        arguments = self._decode(job.payload)
         task = self._find_task(job.task)
         if task is None:  # not permanent: another worker may know it
             raise LookupError(f'queue "{self.name}" has no task {json.dumps(job.task[:200], ensure_ascii=False)}')
+        job._needs_result = task.store_result
         token = running_job.set(job)
         try:
             with self.around_job(job):
@@ -310,14 +365,16 @@ class Queue:
         finally:
             running_job.reset(token)
 
-    def _run(self, job: RunningJob) -> None:
-        """Runs a job in this thread, and raises its error."""
+    def _run(self, job: RunningJob) -> Result | None:
+        """Runs a job in this thread. It returns the result that remains to be stored, or raises the job's error."""
         with self._running(job) as (task, arguments):
-            task._run(arguments)
+            return task._run(arguments)
+        return None  # around_job has suppressed the error
 
-    async def _run_async(self, job: RunningJob) -> None:
+    async def _run_async(self, job: RunningJob) -> Result | None:
         with self._running(job) as (task, arguments):
-            await task._run_async(arguments)
+            return await task._run_async(arguments)
+        return None
 
 
 def distinct_queues(queues: Iterable[Queue]) -> list[Queue]:

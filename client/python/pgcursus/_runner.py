@@ -167,8 +167,8 @@ class Runner:
     def _run_function(self, job: RunningJob) -> None:
         try:
             with own_alarm():
-                self._queues[job.topic]._run(job)
-            outcome = Outcome.of_success(job)
+                result = self._queues[job.topic]._run(job)
+            outcome = Outcome.of_success(job, result)
         except BaseException as error:
             outcome = self._outcome_of_error(job, error)
         self._finish(_channel.Done(job.receipt, outcome))
@@ -177,8 +177,8 @@ class Runner:
         current_attempt.set(attempt)
         outcome = None  # remains so if the cancellation has ended the task
         try:
-            await self._queues[job.topic]._run_async(job)
-            outcome = Outcome.of_success(job)
+            result = await self._queues[job.topic]._run_async(job)
+            outcome = Outcome.of_success(job, result)
         except BaseException as error:
             if not attempt.is_cancelled:
                 outcome = self._outcome_of_error(job, error)

@@ -7,7 +7,6 @@ import contextlib
 import dataclasses
 import functools
 import inspect
-import json
 import pathlib
 import sys
 import types
@@ -17,7 +16,9 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, TypeVar
 
 from ._database import AsyncDatabase, Database, Duration, interval, seconds
-from ._job import Headers, Job, NewJob
+from ._job import Headers, Job, NewJob, current_job, encoding_result
+from ._json import encode_json, is_json
+from ._result import Result
 from ._stack_dump import dumping
 
 if TYPE_CHECKING:
@@ -48,34 +49,6 @@ class Policy:
 
 def is_duration(value: object) -> bool:
     return isinstance(value, (int, float, timedelta))
-
-
-def check_keys(value: object) -> None:
-    """Raises TypeError for a key that json.dumps() would turn into a string. `value` must not be circular."""
-    pending = [value]
-    while pending:
-        item = pending.pop()
-        if isinstance(item, dict):
-            for key in item:
-                if not isinstance(key, str):
-                    raise TypeError(f"keys must be str, not {type(key).__name__}")
-            pending.extend(item.values())
-        elif isinstance(item, (list, tuple)):
-            pending.extend(item)
-
-
-def encode_json(value: object) -> str:
-    text = json.dumps(value, allow_nan=False)
-    check_keys(value)
-    return text
-
-
-def is_json(value: object) -> bool:
-    try:
-        encode_json(value)
-    except (TypeError, ValueError):
-        return False
-    return True
 
 
 @functools.cache
@@ -143,6 +116,7 @@ class Task(Generic[P, R]):
     after: timedelta | None = None
     idempotency_key: str | None = None
     headers: Headers = dataclasses.field(default_factory=dict, hash=False)
+    store_result: bool = False
 
     def __post_init__(self) -> None:
         """As functools.wraps() does for a decorator, which cannot be used on a frozen object."""
@@ -224,8 +198,15 @@ class Task(Generic[P, R]):
     def _is_coroutine(self) -> bool:
         return inspect.iscoroutinefunction(self.function)
 
-    def _run(self: Task[..., Any], arguments: dict[str, Any]) -> None:
-        finish_call_now(self.function(**arguments))
+    def _run(self: Task[..., Any], arguments: dict[str, Any]) -> Result | None:
+        return self._result_of(finish_call_now(self.function(**arguments)))
 
-    async def _run_async(self: Task[..., Any], arguments: dict[str, Any]) -> None:
-        await finish_call(self.function(**arguments))
+    async def _run_async(self: Task[..., Any], arguments: dict[str, Any]) -> Result | None:
+        return self._result_of(await finish_call(self.function(**arguments)))
+
+    def _result_of(self, value: object) -> Result | None:
+        """A task that has acknowledged its job has passed its result to that call."""
+        if not self.store_result or current_job().is_acknowledged:
+            return None
+        with encoding_result():
+            return Result.of(value)

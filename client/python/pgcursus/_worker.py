@@ -29,12 +29,14 @@ from ._declaration import StoredQueue, compare
 from ._deferral import Deferrals, Reason
 from ._delivery import Delivery, Isolation, Lease, Settlement
 from ._job import log
+from ._operations import PAYLOAD
 from ._options import WorkerOptions
 from ._outcome import Action, Outcome
 from ._output import printable
 from ._peers import Presence
 from ._queue import Queue
 from ._relay import RECONNECT_SECONDS, Relay
+from ._result import Result
 from ._schema import INSTALLED, SETUP_HINT, Installation, packaged_migration
 from ._supervisor import Supervisor
 
@@ -48,6 +50,7 @@ SETTLE_SECONDS = 2  # at the shutdown, for the database to answer after the last
 EMPTY_CHECK_SECONDS = 0.5  # between the checks of --until-empty
 BLOCKED_CHECKS = 6  # so many of those without a job show that the waiting jobs are blocked, or have unknown tasks
 DECLARATION_CHECK_SECONDS = 300  # between comparisons of the code with the database
+MAX_BATCHED_RESULT_BYTES = 16384  # a larger result has its own statement, so that no statement delays the extensions
 
 ACKNOWLEDGE = "SELECT pgcursus.acknowledge(VARIADIC %s::text[])"
 EXTEND = "SELECT pgcursus.extend(%s, VARIADIC %s::text[])"
@@ -55,19 +58,20 @@ ISOLATE = "SELECT pgcursus.isolate(%s)"
 END_ISOLATION = "SELECT pgcursus.isolate(%s, alone => false)"
 IS_RUNNING = "SELECT state = 'running' AND attempts = %s FROM pgcursus.job_status(%s, %s, %s)"
 QUEUES_WITH_WORK = "SELECT * FROM pgcursus.queues_with_work(%s::text[], %s::text[])"
-PAYLOAD = "SELECT payload FROM pgcursus.describe_job(%s, %s, %s)"
 # A row if jobs are waiting. It tells whether they may be behind an unavailable job of their key.
-WAITING_JOBS = """SELECT c.ordered AND b.scheduled + b.running + b.retrying > 0
+WAITING_JOBS = """SELECT (c.ordered AND b.scheduled + b.running + b.retrying > 0)
+                         OR (c.max_running_per_key IS NOT NULL AND b.running > 0)
                     FROM pgcursus.queue_backlogs b
                     LEFT JOIN pgcursus.queue_configs c USING ("group")
                    WHERE b."group" = %s AND b.topic = %s AND b.oldest_waiting_at IS NOT NULL AND NOT b.paused"""
 # Since when a job has been available. NULL if there is none, or if it may be behind an unavailable job of its key,
-# or is waiting for a slot of max_running.
+# or is waiting for a slot of max_running or max_running_per_key.
 AVAILABLE_SINCE = """SELECT min(q.oldest_waiting_at)::text
                        FROM pgcursus.queues q
                        LEFT JOIN pgcursus.queue_configs c USING ("group")
                       WHERE q."group" = %s AND q.topic = %s AND c.paused IS NOT TRUE
                         AND (c.ordered AND q.taken + q.delayed > 0) IS NOT TRUE
+                        AND (c.max_running_per_key IS NULL OR q.taken < c.max_running_per_key)
                         AND (c.max_running IS NULL
                              OR c.max_running > (SELECT sum(r.taken) FROM pgcursus.queues r WHERE r."group" = c."group"))"""
 
@@ -102,6 +106,7 @@ class Worker:
         self._checks_without_job = 0
         self._check_declarations_at = time.monotonic()
         self._differences: list[str] = []  # between the code and the database, as last logged
+        self._has_history = dict.fromkeys(queues, False)  # at that comparison
         self._available_checked_at = dict.fromkeys(queues, time.monotonic())
         self._available_since: dict[Queue, str | None] = dict.fromkeys(queues)  # at that check
         self._healthy_at = time.monotonic()
@@ -274,6 +279,7 @@ class Worker:
         messages = []
         for queue in self._queues:
             stored = StoredQueue.of(await self._db.query(StoredQueue.call(queue)))
+            self._has_history[queue] = stored.settings is not None and bool(stored.settings.history)
             for difference in compare(queue, stored):
                 message = f'queue "{queue.name}": {difference.finding}'
                 messages.append(message if difference.change is None else f"{message}: {SETUP_HINT}")
@@ -340,9 +346,9 @@ class Worker:
 
     async def _settle_jobs(self) -> None:
         due = [settlement for settlement in self._supervisor.ended if time.monotonic() >= settlement.due_at]
-        completed = [settlement for settlement in due if settlement.outcome.action is Action.ACKNOWLEDGE]
+        completed = [settlement for settlement in due if fits_batch(settlement.outcome)]
         if completed and await self._acknowledge_and_take(completed):
-            due = [settlement for settlement in due if settlement.outcome.action is not Action.ACKNOWLEDGE]
+            due = [settlement for settlement in due if not fits_batch(settlement.outcome)]
         for settlement in due:
             await self._settle_job(settlement)
             await self._extend_leases()
@@ -351,7 +357,7 @@ class Worker:
         """One transaction completes the jobs and takes their successors. After an error, each is tried separately."""
         queue = self._queues[0]
         count = 0 if self._is_paused(queue) else self._capacity()
-        call = Call(ACKNOWLEDGE, [[settlement.delivery.job.receipt for settlement in completed]])
+        call = self._acknowledgement_of(completed)
         if count > 0:
             call = call.then(self._begin_take(queue, count))
         try:
@@ -367,6 +373,21 @@ class Worker:
             self._accept(queue, rows)
         return True
 
+    def _acknowledgement_of(self, completed: list[Settlement]) -> Call:
+        """The jobs without a result share one call of acknowledge()."""
+        calls = [self._call_of(settlement) for settlement in completed if settlement.outcome.result is not None]
+        receipts = [settlement.delivery.job.receipt for settlement in completed if settlement.outcome.result is None]
+        if receipts:
+            calls.append(Call(ACKNOWLEDGE, [receipts]))
+        return functools.reduce(Call.then, calls)
+
+    def _call_of(self, settlement: Settlement) -> Call:
+        """If the queue is known to have a history, the statement for an optional result need not look that up."""
+        queue, job, result = settlement.delivery.queue, settlement.delivery.job, settlement.outcome.result
+        if result is not None and self._has_history[queue]:
+            return Result(result.text).call(job.group, job.receipt)
+        return queue._settle(job, settlement.outcome)
+
     async def _settle_job(self, settlement: Settlement) -> None:
         delivery = settlement.delivery
         if settlement.outcome.action is Action.NONE:
@@ -378,9 +399,15 @@ class Worker:
         lock_timeout_ms = 1 if settlement.is_uncommitted else LOCK_TIMEOUT_MS
         try:
             if action is not Action.NONE:
-                await self._db.query(delivery.queue._settle(delivery.job, settlement.outcome), lock_timeout_ms)
+                await self._db.query(self._call_of(settlement), lock_timeout_ms)
         except psycopg.Error as error:
             log.warning("could not %s %s: %s", action.value, delivery.job, error.diag.message_primary or error)
+            replacement = settlement.outcome.without_refused_result(error)
+            if replacement is not None:
+                settlement.outcome = replacement
+                self._has_history[delivery.queue] = False  # it may have lost it
+                self._may_have_work.set()
+                return
             settlement.error = error
             if delivery.is_acknowledged and isinstance(error, LockNotAvailable):
                 settlement.is_uncommitted = True
@@ -621,6 +648,12 @@ class Worker:
 
     def _is_paused(self, queue: Queue) -> bool:
         return queue in self._paused_until and time.monotonic() < self._paused_until[queue]
+
+
+def fits_batch(outcome: Outcome) -> bool:
+    if outcome.result is not None and len(outcome.result.text) > MAX_BATCHED_RESULT_BYTES:
+        return False
+    return outcome.action is Action.ACKNOWLEDGE
 
 
 def log_failure(settlement: Settlement) -> None:

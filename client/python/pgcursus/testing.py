@@ -8,9 +8,10 @@ from typing import Any
 import pytest
 
 from ._database import AsyncDatabase, Call, Database, Duration, Row, interval, query, query_async
-from ._job import RunningJob
-from ._outcome import Action, Outcome
+from ._job import RunningJob, storing_result
+from ._outcome import Outcome
 from ._queue import Queue
+from ._result import Result
 
 _RELAY = "SELECT pgcursus.relay_outbox(clock_timestamp() + %s::interval)"
 
@@ -46,20 +47,21 @@ class AsyncJobRunner:
 
     async def _run_and_settle(self, queue: Queue, job: RunningJob) -> None:
         try:
-            await self._run(queue, job)
+            result = await self._run(queue, job)
+            if not job.is_acknowledged:
+                with storing_result(result):
+                    await self._query(job._acknowledgement(result))
         except Exception as error:
             without_backoff = dataclasses.replace(Outcome.of_error(error), delay=0)
             with contextlib.suppress(Exception):  # the task's error may have aborted the transaction
                 await self._query(queue._settle(job, without_backoff))
             raise
-        if not job.is_acknowledged:
-            await self._query(queue._settle(job, Outcome(Action.ACKNOWLEDGE)))
 
     async def _query(self, call: Call) -> list[Row]:
         return await query_async(self.db, call.statement, *call.parameters)
 
-    async def _run(self, queue: Queue, job: RunningJob) -> None:
-        await queue._run_async(job)
+    async def _run(self, queue: Queue, job: RunningJob) -> Result | None:
+        return await queue._run_async(job)
 
 
 class JobRunner(AsyncJobRunner):
@@ -74,8 +76,8 @@ class JobRunner(AsyncJobRunner):
     async def _query(self, call: Call) -> list[Row]:
         return query(self.db, call.statement, *call.parameters)
 
-    async def _run(self, queue: Queue, job: RunningJob) -> None:
-        queue._run(job)
+    async def _run(self, queue: Queue, job: RunningJob) -> Result | None:
+        return queue._run(job)
 
 
 @pytest.fixture

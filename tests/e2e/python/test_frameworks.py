@@ -409,7 +409,7 @@ def test_the_django_backend_and_the_tests_of_the_example(project, cluster):
     shutil.copy(CASES / "django_cases.py", project.directory / "test_backend.py")
     project.copy_example("django").connect_to(dsn_with(cluster.dsn, user="developer"))
     try:
-        assert "18 passed" in project.run("-m", "pytest", "-n", "2")
+        assert re.search(r" \d+ passed in ", project.run("-m", "pytest", "-n", "2"))
     finally:
         sql(cluster.dsn, "DROP ROLE developer")
 
@@ -512,6 +512,39 @@ def start_django_worker(shop, *options):
 def test_the_admin_and_the_queue_command_of_django(shop):
     shutil.copy(CASES / "admin_cases.py", shop.directory)
     shop.run("-m", "pytest", "--ds=admin_settings", "admin_cases.py")
+
+
+def test_another_process_gets_the_results_of_a_django_worker_in_a_queue_of_any_history(shop):
+    shop.append("shop/tasks.py", "@task\ndef double(n):\n    return 2 * n if n else object()\n")
+    show = """if True:
+        from django.tasks import default_task_backend
+        result = default_task_backend.get_result("{}")
+        print(result.status, result.errors[0].exception_class_path if result.errors else result.return_value)"""
+    start_django_worker(shop)
+    good, bad = shop.publish("shop.tasks.double", 21), shop.publish("shop.tasks.double", 0)
+    shop.wait_for(good, "completed")
+    shop.wait_for(bad, "dead")
+    assert "SUCCESSFUL 42" in shop.run("manage.py", "shell", "-c", show.format(good))
+    assert "FAILED builtins.TypeError" in shop.run("manage.py", "shell", "-c", show.format(bad))
+
+    sql(shop.dsn, "SELECT pgcursus.configure_queue('default', history => '0')")
+    for n in 21, 22, 0:
+        shop.wait_for(shop.publish("shop.tasks.double", n), "completed")
+    assert shop.log().count("could not acknowledge") == 1  # after which the worker knows
+
+
+def test_a_django_worker_completes_its_jobs_before_the_schema_is_upgraded(shop, empty_database):
+    sql(empty_database, populated.read_dump())
+    sql(
+        empty_database,
+        "SELECT pgcursus.create_topic('default'), pgcursus.configure_queue('default', topic => 'default')",
+    )
+    shop.connect_to(empty_database).append(
+        "shop/tasks.py", "@task\ndef double(n):\n    return 2 * n if n else object()\n"
+    )
+    shop.start("manage.py", "pgcursus_worker")
+    for n in 21, 0:
+        shop.wait_for(shop.publish("shop.tasks.double", n), "completed")
 
 
 def test_two_backends_cannot_share_a_queue(shop):

@@ -31,6 +31,14 @@ def fan_out(db):
     """Has a parameter with the name of enqueue()'s own."""
 
 
+values = []
+
+
+@queue.task(store_result=True)
+def give():
+    return values.pop()
+
+
 loops = []
 
 
@@ -130,7 +138,7 @@ def test_create_tells_what_it_changes_and_what_it_keeps(db):
 
     assert create(max_attempts=1, backoff=0.0104) == [
         "created the topic",
-        "stored max_attempts=1, backoff=0.01, max_backoff=3600, ordered=False",
+        "stored max_attempts=1, backoff=0.01, max_backoff=3600, ordered=False, history=604800",
     ]
     assert create(max_attempts=1, backoff=0.0104) == []
     assert create("@daily", backoff=7200, ordered=True) == [
@@ -151,7 +159,7 @@ def test_create_sets_keeps_and_removes_max_running(db):
     def create(**settings):
         return [line.partition(": ")[2] for line in pgcursus.Queue("limited", **settings).create(db)]
 
-    assert create(max_running=3)[-1].endswith("ordered=False, max_running=3")
+    assert create(max_running=3)[-1].endswith("ordered=False, max_running=3, history=604800")
     assert create(max_running=3) == []
     assert create() == ["max_running is 3 in the database, but the code omits it, so a new queue would get unlimited"]
     assert create(max_running=-1) == ["changed max_running from 3 to unlimited"]
@@ -159,6 +167,149 @@ def test_create_sets_keeps_and_removes_max_running(db):
     for invalid in 0, -2, 1.5, True:
         with pytest.raises(ValueError, match="invalid max_running"):
             pgcursus.Queue("limited", max_running=invalid)
+
+
+def create_queue(db, name="new", **settings):
+    return [line.partition(": ")[2] for line in pgcursus.Queue(name, **settings).create(db)]
+
+
+def stored_value(db, column):
+    row = db.execute(f"""SELECT {column} AS value FROM pgcursus.queue_configs, pgcursus.topics
+                          WHERE "group" = 'new' AND topic = 'new'""").fetchone()
+    return row["value"]
+
+
+def test_a_new_queue_has_seven_days_of_history_and_keeps_what_is_stored(db):
+    create_queue(db)
+    assert stored_value(db, "history") == datetime.timedelta(days=7) and create_queue(db) == []
+    assert create_queue(db, history=datetime.timedelta(hours=1)) == ["changed history from 604800 to 3600"]
+    assert create_queue(db, history=0) == ["changed history from 3600 to 0"]
+    assert create_queue(db) == ["history is 0 in the database, but the code omits it, so a new queue would get 604800"]
+    assert stored_value(db, "history") == datetime.timedelta(0)
+
+
+def test_store_result_is_refused_without_a_history(db):
+    def create(**settings):
+        declared = pgcursus.Queue("new", **settings)
+        declared.task(name="report", store_result=True)(lambda: 1)
+        return declared.create(db)
+
+    create_queue(db, history=0)
+    with pytest.raises(ValueError, match='task "report" has store_result, but queue "new" has history=0'):
+        create(history=0)
+    with pytest.raises(ValueError, match='task "report" has store_result, but the queue has no history'):
+        create(max_attempts=1)
+    assert stored_value(db, "max_attempts") == 12
+    assert create(history=60) == ['queue "new": changed history from 0 to 60']
+
+
+def test_create_sets_keeps_and_removes_max_running_per_key(db):
+    assert "max_running_per_key=2" in create_queue(db, max_running_per_key=2)[-1]
+    assert create_queue(db, max_running_per_key=2) == []
+    [kept] = create_queue(db)
+    assert kept.startswith("max_running_per_key is 2 in the database") and stored_value(db, "max_running_per_key") == 2
+    assert create_queue(db, max_running_per_key=-1) == ["changed max_running_per_key from 2 to unlimited"]
+
+
+def test_a_limit_per_key_that_the_stored_order_would_override_is_refused(db):
+    create_queue(db, ordered=True)
+    with pytest.raises(ValueError, match="declare ordered=False"):
+        create_queue(db, max_running_per_key=2)
+    assert len(create_queue(db, max_running_per_key=2, ordered=False)) == 2
+
+
+def test_create_adds_partitions_but_removes_none(db):
+    create_queue(db, partitions=2)
+    assert stored_value(db, "partitions") == 2 and create_queue(db, partitions=2) == create_queue(db) == []
+    assert create_queue(db, partitions=4) == ["changed partitions from 2 to 4"]
+    with pytest.raises(ValueError, match="cannot lose partitions: declare partitions=4"):
+        create_queue(db, partitions=2)
+    assert stored_value(db, "partitions") == 4
+
+
+@pytest.mark.parametrize("setting", [{"ordered": True}, {"max_running_per_key": 2}])
+@pytest.mark.parametrize("where", ["code", "database", "other queue"])
+def test_create_moves_no_keys_on_which_a_queue_depends(db, setting, where):
+    db.execute("SELECT pgcursus.create_topic('new')")
+    create_queue(db, **(setting if where == "database" else {}))
+    if where == "other queue":
+        create_queue(db, group="other", **setting)
+    declared = {"partitions": 4} | (setting if where == "code" else {})
+    with pytest.raises(ValueError, match="adding partitions moves keys") as error:
+        create_queue(db, **declared)
+    assert stored_value(db, "partitions") == 1
+    db.execute(str(error.value).rpartition("run ")[2])
+    assert not any("partitions" in line for line in create_queue(db, **declared))
+
+
+@pytest.mark.parametrize(
+    "name, invalid",
+    [
+        ("history", [-1, 0.5, "7 days", True, float("nan"), datetime.timedelta(days=3651)]),
+        ("max_running_per_key", [0, -2, 1001, 1.5, True]),
+        ("partitions", [0, -1, "4", True]),
+    ],
+)
+def test_an_invalid_setting_is_refused_where_it_is_declared(name, invalid):
+    for value in invalid:
+        with pytest.raises(ValueError, match=f"invalid {name}"):
+            pgcursus.Queue("new", **{name: value})
+
+
+@pytest.mark.parametrize("value", [None, False, "\\u0000 é 🎉", {"a": [1, 2.5, 10**30]}, "x" * (2**20 - 2)], ids=type)
+def test_a_job_has_the_return_value_of_its_task_as_its_result(db, run_jobs, value):
+    values.append(value)
+    job = give.enqueue(db)
+    run_jobs()
+    assert queue.job(job.id).result(db) == value
+
+
+def test_a_job_without_a_result_tells_why(db, run_jobs):
+    def reason(job):
+        with pytest.raises(pgcursus.NoResultError) as error:
+            job.result(db)
+        assert error.value.status == job.status(db)
+        return str(error.value)
+
+    later, discarding, failing = give.using(delay=60).enqueue(db), send.enqueue(db, "ann"), give.enqueue(db)
+    for _ in range(2):
+        with pytest.raises(IndexError):
+            run_jobs()
+    assert reason(later) == f"job {later.id} has no result yet: it is scheduled"
+    assert "does not have store_result" in reason(discarding)
+    assert reason(failing).endswith("it is dead: IndexError: pop from empty list")
+    assert later.cancel(db) and reason(later).endswith("it is cancelled")
+    assert reason(queue.job(2**62)).endswith("it is unknown")
+
+
+@pytest.mark.parametrize(
+    "value, reason",
+    [
+        ({1}, "not JSON serializable"),
+        ({1: 2}, "keys must be str"),
+        ([float("nan")], "not JSON compliant"),
+        ({"\\\0": 1}, "NUL character"),
+        ("\ud800", "lone surrogate"),
+        ("é" * 2**19, "the maximum is 1048576"),
+    ],
+    ids=lambda value: str(ascii(value))[:30],
+)
+def test_a_result_that_cannot_be_stored_makes_the_job_dead_at_once(db, run_jobs, value, reason):
+    values.append(value)
+    job = give.enqueue(db)
+    with pytest.raises(pgcursus.PermanentError, match=f"could not store the result: .*{reason}"):
+        run_jobs()
+    status = job.status(db)
+    assert (status.state, status.attempts) == ("dead", 1) and reason in status.error
+
+
+def test_a_task_that_acknowledges_its_job_must_pass_its_result(db):
+    declared = pgcursus.Queue("mails", group="mailers")
+    task = declared.task(name="own", store_result=True)(lambda **more: pgcursus.current_job().acknowledge(db, **more))
+    with_result, without = task.enqueue(db, result=[7]), task.enqueue(db)
+    with pytest.raises(pgcursus.PermanentError, match=r"must call acknowledge\(db, result="):
+        JobRunner(db, [declared])()
+    assert with_result.result(db) == [7] and without.status(db).state == "dead"
 
 
 def test_create_subscribes_to_an_existing_topic_unless_that_could_repeat_jobs(db):
@@ -236,6 +387,7 @@ def test_an_application_role_can_set_up_what_an_administrator_has_created(db, ds
         (lambda db: queue.task(send.function), "already has a task"),
         (lambda db: queue.task(lambda *names: None), "cannot be passed by name"),
         (lambda db: queue.task(max_attempts=0), "invalid max_attempts 0"),
+        (lambda db: pgcursus.Queue("new", ordered=True, max_running_per_key=2), "an ordered queue runs one job"),
         (lambda db: queue.task(backoff=-1), "invalid backoff -1"),
         (lambda db: queue.task(name="generator")(lambda: (yield))._run({}), "is a generator"),
         (lambda db: queue.schedule("@daily")(send), "missing a required argument: 'to'"),

@@ -51,7 +51,7 @@ def staff(*permissions, **options):
 def test_viewing_and_acting_need_their_permissions():
     [id] = dead()
     outsider, viewer, operator = staff(), staff("view_queue"), staff("change_queue")
-    for url in OVERVIEW, JOBS, f"{JOBS}job/?id={id}", JOBS + "history/":
+    for url in OVERVIEW, JOBS, f"{JOBS}job/?id={id}", JOBS + "key/?key=k", JOBS + "history/":
         assert [client.get(url).status_code for client in (Client(), outsider, viewer)] == [302, 403, 200]
         assert b'name="apply' not in viewer.get(url).content
     form = {"apply": "retry", "id": id}
@@ -70,7 +70,7 @@ def test_only_the_queues_of_the_project_are_reachable():
     pgcursus.Queue("payroll").create(connection)
     client = staff("change_queue")
     assert b"payroll" not in client.get(OVERVIEW).content
-    for page in "", "job/?id=1", "apply/", "pause/":
+    for page in "", "job/?id=1", "key/?key=k", "apply/", "pause/":
         assert client.post(f"{OVERVIEW}payroll/{page}").status_code == 404
 
 
@@ -81,12 +81,42 @@ def test_every_page_escapes_the_text_of_a_job():
     for response in (
         client.get(JOBS, {"task": HOSTILE}),
         client.get(JOBS + "job/", {"id": id}),
+        client.get(JOBS + "key/", {"key": HOSTILE}),
         client.get(JOBS + "job/", {"id": HOSTILE}, follow=True),
         client.post(APPLY, form, query_params={"task": HOSTILE}),
         client.post(APPLY, form | {"confirmed": "yes"}, query_params={"task": HOSTILE}, follow=True),
         client.get(JOBS + "history/"),
     ):
         assert b"&lt;script&gt;alert" in response.content and b"<script>alert" not in response.content
+
+
+def test_a_job_shows_its_attempts_and_its_result_as_text(monkeypatch):
+    [id] = dead()
+    pgcursus.Queue("default").job(id).retry(connection)
+    complete = (
+        "SELECT pgcursus.acknowledge(receipt, result => to_jsonb(%s::text)) FROM pgcursus.take('default', 'default')"
+    )
+    query(connection, complete, HOSTILE)
+    client = staff("view_queue")
+    response = client.get(JOBS + "job/", {"id": id})
+    attempts = [(attempt["outcome"], attempt["error"]) for attempt in response.context["attempts"]]
+    assert attempts == [("failed", HOSTILE), ("completed", None)] and response.context["result"] == json.dumps(HOSTILE)
+    assert "<script>alert" not in response.text
+    monkeypatch.setattr(admin, "_MAX_SHOWN_ATTEMPTS", 1)
+    assert "the last 1 of 2" in client.get(JOBS + "job/", {"id": id}).text
+    query(connection, "SELECT pgcursus.configure_queue('default', history => '0')")
+    assert "keeps no history" in client.get(JOBS + "job/", {"id": id}).text
+
+
+def test_a_key_leads_to_its_unfinished_jobs_and_its_ended_attempts():
+    [ended] = dead()
+    query(connection, "SELECT pgcursus.publish('default', 'other', 'x')")
+    [waiting] = enqueue()
+    client = staff("view_queue")
+    [link] = re.findall(r'href="(\S+)">Jobs of this key', client.get(JOBS + "job/", {"id": waiting}).text)
+    page = client.get(link).context
+    assert ([job["id"] for job in page["jobs"]], [each["id"] for each in page["attempts"]]) == ([waiting], [ended])
+    assert "No job of this key" in client.get(JOBS + "key/", {"key": "none"}).text
 
 
 def test_an_empty_or_unconfirmed_selection_changes_nothing():
@@ -181,5 +211,6 @@ def test_invalid_input_is_no_server_error_also_with_atomic_requests(transactiona
     client = staff("change_queue")
     for parameters in {"page": "x"}, {"state": "x"}, {"task": "\0"}:
         assert client.get(JOBS, parameters).status_code == 400
+    assert client.get(JOBS + "key/", {"key": "\0"}).status_code == 400
     for form in {}, {"apply": "retry", "id": 2**63}:
         assert client.post(APPLY, form).status_code == 400

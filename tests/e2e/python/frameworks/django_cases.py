@@ -2,13 +2,18 @@
 
 import contextlib
 import dataclasses
+import json
+import pickle
 import sys
+from concurrent.futures import CancelledError
+from datetime import timedelta
 
 import pytest
+from asgiref.sync import async_to_sync
 from django.core.management import call_command
 from django.db import connection, transaction
-from django.tasks import signals, task
-from django.tasks.exceptions import InvalidTask
+from django.tasks import default_task_backend, signals, task
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist, TaskResultMismatch
 from django.utils import timezone
 
 import pgcursus
@@ -49,6 +54,38 @@ class UnknownAddress(Exception):
 def undeliverable():
     with contextlib.contextmanager(lambda: (yield))():  # assigns the traceback since Python 3.11
         raise UnknownAddress("ann")
+
+
+VALUES = {"normalized": {1: (b"a", None)}, "model": object(), "huge": "x" * 2**20, "nan": float("nan"), "none": None}
+
+
+@task
+def give(name):
+    calls.append(name)
+    return VALUES[name]
+
+
+@task
+async def give_async(name):
+    return give.call(name)
+
+
+@task(takes_context=True)
+def look_at_itself(context):
+    calls.append(look_at_itself.get_result(context.task_result.id))
+    raise pgcursus.PermanentError
+
+
+@task
+def acknowledge_itself(**options):
+    pgcursus.current_job().acknowledge(connection, **options)
+    return object()
+
+
+@options(max_attempts=1)
+@task
+def evaluate(source):
+    return eval(source)
 
 
 @pytest.fixture(autouse=True)
@@ -168,3 +205,153 @@ def test_a_task_can_be_enqueued_in_a_pipeline(db):
 def test_a_schedule_refuses_run_after():
     with pytest.raises(ValueError, match="run_after"):
         schedule("@yearly")(fragile.using(run_after=timezone.now()))
+
+
+# ---- results
+
+
+def test_a_result_follows_its_job_through_a_retry(run_jobs):
+    result = flaky.enqueue(1, to="é" * 40000)
+    found = flaky.get_result(result.id)
+    assert default_task_backend.supports_get_result
+    assert (found.task, found.args, found.kwargs, found.backend) == (flaky, [1], {"to": "é" * 40000}, "default")
+    assert (found.status, found.attempts, found.errors, found.started_at) == ("READY", 0, [], None)
+
+    with pytest.raises(OSError):
+        run_jobs()
+    result.refresh()
+    assert (result.status, result.attempts, result.finished_at) == ("READY", 1, None)
+    with pytest.raises(ValueError, match="not finished"):
+        result.return_value
+
+    run_jobs()
+    async_to_sync(result.arefresh)()
+    assert (result.status, result.return_value, result.attempts) == ("SUCCESSFUL", "done", 2)
+    [error] = result.errors
+    assert error.exception_class is OSError and 'raise OSError("try again")' in error.traceback
+    assert result.enqueued_at <= result.started_at < result.last_attempted_at < result.finished_at
+    assert async_to_sync(flaky.aget_result)(result.id) == result == pickle.loads(pickle.dumps(result))
+
+
+def test_the_attempts_of_a_result_include_the_running_one_and_those_before_a_redrive(run_jobs):
+    result = look_at_itself.enqueue()
+    for attempts in 1, 2:
+        with pytest.raises(pgcursus.PermanentError):
+            run_jobs()
+        assert (calls[-1].status, calls[-1].attempts, calls[-1].finished_at) == ("RUNNING", attempts, None)
+        result.refresh()
+        assert (result.status, result.attempts) == ("FAILED", attempts) and result.finished_at is not None
+        assert [error.exception_class for error in result.errors] == [pgcursus.PermanentError] * attempts
+        assert pgcursus.Queue("default").job(int(result.id)).retry(connection)
+
+
+def test_get_result_finds_only_the_jobs_of_its_task_in_any_queue(run_jobs, settings):
+    settings.TASKS = {"default": settings.TASKS["default"] | {"QUEUES": ["urgent", "default"]}}
+    call_command("migrate")
+    result = fragile.enqueue()
+    assert default_task_backend.get_result(result.id).task == fragile
+    with pytest.raises(TaskResultMismatch):
+        flaky.get_result(result.id)
+    [(foreign,)] = query(connection, "SELECT pgcursus.publish('default', payload => '{}', event_type => 'this.s')")
+    for id in "", "x", "0", "-1", str(2**62), str(2**63), str(foreign):
+        with pytest.raises(TaskResultDoesNotExist):
+            fragile.get_result(id)
+    assert "this" not in sys.modules
+
+
+@pytest.mark.parametrize("giving", [give, give_async])
+@pytest.mark.parametrize("name, value", [("normalized", {"1": ["a", None]}), ("none", None)])
+def test_a_return_value_is_normalized(run_jobs, giving, name, value):
+    result = giving.enqueue(name)
+    run_jobs()
+    assert giving.get_result(result.id).return_value == value
+
+
+@pytest.mark.parametrize("name, kind", [("model", TypeError), ("huge", ValueError), ("nan", ValueError)])
+def test_a_return_value_that_cannot_be_stored_fails_the_task_once(run_jobs, name, kind):
+    events = []
+
+    def receive(task_result, **_):
+        events.append((task_result.status, [error.exception_class for error in task_result.errors]))
+
+    signals.task_finished.connect(receive)
+    result = give.enqueue(name)
+    with pytest.raises(pgcursus.PermanentError, match="could not store the result"):
+        run_jobs()
+    assert run_jobs() == [] and calls == [name]
+    receive(give.get_result(result.id))
+    assert events == [("FAILED", [kind])] * 2
+
+
+@pytest.mark.parametrize("name", VALUES)
+def test_a_queue_without_a_history_drops_any_return_value(run_jobs, name):
+    query(connection, "SELECT pgcursus.configure_queue('default', history => '0')")
+    result = give.enqueue(name)
+    run_jobs()
+    result.refresh()
+    assert (result.status, result.attempts) == ("SUCCESSFUL", 1)
+    with pytest.raises(ValueError, match="does not have the return value"):
+        result.return_value
+
+
+def test_a_task_that_acknowledges_its_job_passes_its_return_value(run_jobs, caplog):
+    results = [acknowledge_itself.enqueue(result=7), acknowledge_itself.enqueue()]
+    run_jobs()
+    assert [acknowledge_itself.get_result(result.id).return_value for result in results] == [7, None]
+    assert "its return value is not stored" in caplog.text
+
+
+@pytest.mark.parametrize("history", ["7 days", "0"])
+@pytest.mark.parametrize(
+    "source, kind", [("1 +", SyntaxError), ("json.loads('')", json.JSONDecodeError), ("1 / 0", ZeroDivisionError)]
+)
+def test_an_error_has_the_class_of_its_exception(run_jobs, history, source, kind):
+    query(connection, "SELECT pgcursus.configure_queue('default', history => %s::interval)", history)
+    result = evaluate.enqueue(source)
+    with pytest.raises(kind):
+        run_jobs()
+    result.refresh()
+    assert (result.status, [error.exception_class for error in result.errors]) == ("FAILED", [kind])
+
+
+@pytest.mark.parametrize(
+    "error, kind", [("timed out after 3 s", TimeoutError), ("lease expired", RuntimeError), ("print", RuntimeError)]
+)
+def test_a_failure_without_an_exception_gets_one(run_jobs, error, kind):
+    result = fragile.enqueue()
+    query(connection, "SELECT pgcursus.relay_outbox()")
+    query(connection, "SELECT pgcursus.reject(receipt, reason => %s) FROM pgcursus.take('default', 'default')", error)
+    [found] = fragile.get_result(result.id).errors
+    assert (found.exception_class, found.traceback) == (kind, error)
+
+
+def test_a_cancelled_task_has_failed_without_an_attempt(run_jobs):
+    result = fragile.enqueue()
+    pgcursus.Queue("default").job(int(result.id)).cancel(connection)
+    result.refresh()
+    assert (result.status, result.attempts, result.started_at) == ("FAILED", 0, None) and result.finished_at is not None
+    assert [error.exception_class for error in result.errors] == [CancelledError]
+
+
+@pytest.mark.parametrize("use_tz", [True, False])
+def test_a_deferred_task_keeps_the_time_at_which_it_was_enqueued(run_jobs, settings, use_tz):
+    settings.USE_TZ = use_tz
+    before = timezone.now()
+    result = give.using(run_after=before + timedelta(hours=1)).enqueue("none")
+    after = timezone.now()
+    run_jobs(after=7200)
+    result.refresh()
+    assert result.status == "SUCCESSFUL" and before <= result.enqueued_at <= after
+
+
+def test_a_result_outlives_its_record(run_jobs):
+    good, bad = give.enqueue("normalized"), fragile.enqueue("fail")
+    with pytest.raises(OSError):
+        run_jobs()
+    query(connection, "SELECT pgcursus.relay_outbox()")
+    trim = "SELECT pgcursus_internal.trim_partitions(ARRAY[log_id], '{0}', '{-1}') FROM pgcursus.topics"
+    query(connection, trim)
+    good, bad = give.get_result(good.id), fragile.get_result(bad.id)
+    assert (good.status, good.return_value, good.args) == ("SUCCESSFUL", {"1": ["a", None]}, [])
+    assert (bad.status, bad.errors[0].exception_class, bad.args) == ("FAILED", OSError, [])
+    assert good.enqueued_at <= good.started_at and bad.enqueued_at <= bad.started_at

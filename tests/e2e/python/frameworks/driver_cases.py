@@ -36,6 +36,11 @@ async def note_async(text):
     await job.acknowledge_async(connections[-1])
 
 
+@queue.task(store_result=True)
+def echo(value):
+    return value
+
+
 @queue.task
 def die():
     raise pgcursus.PermanentError()
@@ -194,6 +199,27 @@ def test_a_dead_job_is_retried_and_discarded(sync_db):
             JobRunner(sync_db, [queue])()
         assert change(sync_db) is True
     assert job.status(sync_db).state == "cancelled"
+
+
+TOO_LARGE = [1e300] * 4000  # which only the database notices, because jsonb writes out all digits
+
+
+async def test_asynchronous_results(async_db):
+    job = await echo.enqueue_async(async_db, {TEXT: [None]})
+    await AsyncJobRunner(async_db, [queue])()
+    assert await job.result_async(async_db) == {TEXT: [None]}
+    await echo.enqueue_async(async_db, TOO_LARGE)
+    with pytest.raises(pgcursus.PermanentError, match="could not store the result"):
+        await AsyncJobRunner(async_db, [queue])()
+
+
+def test_synchronous_results(sync_db):
+    job = echo.enqueue(sync_db, {TEXT: [None]})
+    JobRunner(sync_db, [queue])()
+    assert job.result(sync_db) == {TEXT: [None]}
+    echo.enqueue(sync_db, TOO_LARGE)
+    with pytest.raises(pgcursus.PermanentError, match="could not store the result"):
+        JobRunner(sync_db, [queue])()
 
 
 def test_synchronous_calls(sync_db):
