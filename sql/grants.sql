@@ -265,7 +265,7 @@ WITH administrative (names) AS (VALUES ('
 ('pgcursus_broker', 'EXECUTE', 'FUNCTION', '
   pgcursus_internal.delete_shown_topic, pgcursus_internal.truncate_shown_topic, pgcursus_internal.delete_shown_bucket,
   pgcursus_internal.show_queues, pgcursus_internal.show_queue, pgcursus_internal.show_jobs, pgcursus_internal.find_dead_letter_topic,
-  pgcursus_internal.show_dead_letters, pgcursus_internal.show_job,
+  pgcursus_internal.show_dead_letters, pgcursus_internal.show_job, pgcursus_internal.show_attempts,
   pgcursus_internal.change_client_jobs, pgcursus_internal.pause_queue, pgcursus_internal.limit_queue,
   pgcursus_internal.scheduled_topics, pgcursus_internal.show_schedules,
   pgcursus_internal.check_names_exist, pgcursus_internal.existing_acl_names

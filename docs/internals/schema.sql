@@ -2201,8 +2201,8 @@ CREATE TABLE schema_files (
 -- An empty table that every call locks before any other, so that a migration can pause all calls by locking it.
 CREATE TABLE schema_gate (
   -- Each upgrade names it after the schema version, so that the statements of an older broker fail.
-  version_104 boolean NOT NULL,
-  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_104)
+  version_105 boolean NOT NULL,
+  CONSTRAINT schema_gate_pkey PRIMARY KEY (version_105)
 );
 
 -- Applied migrations. The greatest version is the schema version.

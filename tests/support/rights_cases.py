@@ -435,6 +435,7 @@ console("DELETE /queues/{group}/limit", path=f"{queue}/limit")
 route, path = "/queues/{group}/topics/{topic}/", f"{queue}/topics/{TOPIC}/"
 console(f"GET {route}jobs", path=path + "jobs", shows=SECRET)
 console(f"GET {route}jobs/{{id}}", path=path + "jobs/-1", shows=SECRET)
+console(f"GET {route}history", path=path + "history")
 console(f"GET {route}dead-letters", path=path + "dead-letters")
 for action in ("cancel", "retry", "discard"):
     console(f"POST {route}{action}", dict(ids=[-1]), path=path + action)

@@ -143,7 +143,7 @@ static const struct {
     {DB_ERROR_EFFECTS_CHANGED, 409,
      "Nothing was changed, because the effect has grown since the preview. {reason}"},
     {DB_ERROR_INVALID_PAGE, 400,
-     "Invalid page \"{page}\": expected the next_page of a request with the same state."},
+     "Invalid page \"{page}\": expected the next_page of a request with the same parameters."},
     {DB_ERROR_INVALID_RECEIPT, 400,
      "\"{receipt}\" is not a receipt of group \"{group}\" and topic \"{topic}\"."},
     {DB_ERROR_LEASE_LOST, 409,

@@ -11,7 +11,8 @@
 
 /* The lengths to which keys and payloads are truncated. */
 enum { LISTED_JOB_CHARACTERS = 256, DEAD_LETTER_CHARACTERS = 4096, JOB_CHARACTERS = 65536 };
-enum { MAX_IDS = 100 }; /* an audit event has room for as many */
+enum { MAX_IDS = 100 };                   /* an audit event has room for as many */
+constexpr int MAX_RUNNING_PER_KEY = 1000; /* as in group_config_rules() */
 
 static CONTROL_STATEMENT(
     show_queues, .base.sql = "SELECT * FROM pgcursus_internal.show_queues($1,$2,$4,$5,$6,$7,$3)",
@@ -26,15 +27,21 @@ static CONTROL_STATEMENT(pause_queue, .base.sql = "SELECT pgcursus_internal.paus
 static CONTROL_STATEMENT(resume_queue, .base.sql = "SELECT pgcursus_internal.pause_queue($1,false)",
                          .base.types = {DB_TEXT}, .is_repeatable = true, .is_exclusive = true,
                          .audit = {"alter_group_configs", "group", 1});
-static CONTROL_STATEMENT(limit_queue, .base.sql = "SELECT pgcursus_internal.limit_queue($1,$2)",
-                         .base.types = {DB_TEXT, DB_INT4}, .is_repeatable = true,
+static CONTROL_STATEMENT(limit_queue, .base.sql = "SELECT pgcursus_internal.limit_queue($1,$2,$3)",
+                         .base.types = {DB_TEXT, DB_INT4, DB_BOOL}, .is_repeatable = true,
                          .is_exclusive = true, .audit = {"alter_group_configs", "group", 1});
-static CONTROL_STATEMENT(unlimit_queue, .base.sql = "SELECT pgcursus_internal.limit_queue($1,NULL)",
-                         .base.types = {DB_TEXT}, .is_repeatable = true, .is_exclusive = true,
-                         .audit = {"alter_group_configs", "group", 1});
+static CONTROL_STATEMENT(unlimit_queue,
+                         .base.sql = "SELECT pgcursus_internal.limit_queue($1,NULL,$2)",
+                         .base.types = {DB_TEXT, DB_BOOL}, .is_repeatable = true,
+                         .is_exclusive = true, .audit = {"alter_group_configs", "group", 1});
 static CONTROL_STATEMENT(
-    show_jobs, .base.sql = "SELECT * FROM pgcursus_internal.show_jobs($1,$2,$3,$4,$5,$6,$7)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4},
+    show_jobs, .base.sql = "SELECT * FROM pgcursus_internal.show_jobs($1,$2,$3,$4,$5,$6,$7,$8)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4, DB_BYTEA},
+    .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
+static CONTROL_STATEMENT(
+    show_attempts,
+    .base.sql = "SELECT * FROM pgcursus_internal.show_attempts($1,$2,$3,$4,$5,$6,$7)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_BYTEA, DB_TEXT, DB_TEXT, DB_INT4, DB_INT4},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 static CONTROL_STATEMENT(show_job,
                          .base.sql = "SELECT * FROM pgcursus_internal.show_job($1,$2,$3,$4,$5)",
@@ -58,8 +65,8 @@ static CONTROL_STATEMENT(find_dead_letter_topic,
                          .is_read_only = true);
 static CONTROL_STATEMENT(
     show_dead_letters,
-    .base.sql = "SELECT * FROM pgcursus_internal.show_dead_letters($1,$2,$3,$4,$5,$6)",
-    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT4},
+    .base.sql = "SELECT * FROM pgcursus_internal.show_dead_letters($1,$2,$3,$4,$5,$6,$7)",
+    .base.types = {DB_TEXT, DB_TEXT, DB_TEXT, DB_INT8, DB_INT4, DB_INT4, DB_BYTEA},
     .isolation = CONTROL_SNAPSHOT, .is_read_only = true);
 
 /* ------------------------------------------------------------------ queues */
@@ -83,6 +90,17 @@ static void on_queue_shown(struct request *request, const struct control_result 
 
 static void describe_queue(struct api_call *call) {
   request_query(&call->request, &show_queue, call->values, on_queue_shown);
+}
+
+static void set_limit(struct api_call *call) {
+  int64_t limit = api_number(call, "max_running");
+  if (api_number(call, "per_key") && limit > MAX_RUNNING_PER_KEY) {
+    api_reject(call, MHD_HTTP_BAD_REQUEST, "invalid_parameter",
+               "The limit per key is out of range: %lld is not between 1 and %d.", (long long)limit,
+               MAX_RUNNING_PER_KEY);
+  } else {
+    api_run_statement(call);
+  }
 }
 
 /* ------------------------------------------------------------------ parameters and responses */
@@ -205,11 +223,12 @@ static void check_dead_letter_topic(struct api_call *call, bool is_optional,
 }
 
 static void query_dead_letters(struct api_call *call, struct db_value dead_letter_topic) {
-  request_query(&call->request, &show_dead_letters,
-                DB_VALUES(call->values[PARAMETER_GROUP], dead_letter_topic,
-                          db_text(api_text(call, "task")), call->values[PARAMETER_BEFORE],
-                          db_number(api_number(call, "limit")), db_number(DEAD_LETTER_CHARACTERS)),
-                api_respond_row);
+  request_query(
+      &call->request, &show_dead_letters,
+      DB_VALUES(call->values[PARAMETER_GROUP], dead_letter_topic, db_text(api_text(call, "task")),
+                call->values[PARAMETER_BEFORE], db_number(api_number(call, "limit")),
+                db_number(DEAD_LETTER_CHARACTERS), db_text(api_text(call, "key"))),
+      api_respond_row);
 }
 
 static void list_dead_letters(struct api_call *call) {
@@ -223,6 +242,15 @@ static void list_jobs(struct api_call *call) {
   request_query(&call->request, &show_jobs,
                 DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC],
                           db_text(api_text(call, "state")), db_text(api_text(call, "task")),
+                          db_text(api_text(call, "page")), db_number(api_number(call, "limit")),
+                          db_number(LISTED_JOB_CHARACTERS), db_text(api_text(call, "key"))),
+                api_respond_row);
+}
+
+static void list_attempts(struct api_call *call) {
+  request_query(&call->request, &show_attempts,
+                DB_VALUES(call->values[PARAMETER_GROUP], call->values[PARAMETER_TOPIC],
+                          db_text(api_text(call, "key")), db_text(api_text(call, "task")),
                           db_text(api_text(call, "page")), db_number(api_number(call, "limit")),
                           db_number(LISTED_JOB_CHARACTERS)),
                 api_respond_row);
@@ -290,17 +318,20 @@ static void change_jobs(struct api_call *call) {
 /* ------------------------------------------------------------------ routes */
 
 #define MAX_POSITION INT64_C(999999999999999999) /* see page_of_jobs() */
-#define TASK \
-  OPTIONAL("task", "Only the jobs with this event type, which is the task of a Python job")
-#define QUEUE_AND_TOPIC \
-  REQUIRED("group", "Queue name"), REQUIRED("topic", "A topic that the queue consumes")
-#define SELECTION                                                                               \
-  QUEUE_AND_TOPIC, OPTIONAL("ids", "An array of up to 100 job IDs, as numbers or strings"),     \
-      OPTIONAL("task", "Instead of `ids`: the jobs with this event type"),                      \
-      OPTIONAL("all", "`true` instead of `ids`: the jobs of all tasks", .type = DB_BOOL),       \
-      OPTIONAL("state", "Only the jobs in this state"),                                         \
-      OPTIONAL("page",                                                                          \
-               "`next_page` from the previous response. With `ids` or `all`, `letters:OFFSET` " \
+#define FILTERS OPTIONAL("task", "Only this event type"), OPTIONAL("key", "Only this key")
+#define PAGE                                                                        \
+  OPTIONAL("page", "The previous `next_page`"),                                     \
+      OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, \
+               .maximum = 1000, .otherwise = 100, .has_default = true)
+#define PER_KEY OPTIONAL("per_key", "`true`: for each key", .has_default = true)
+#define QUEUE_AND_TOPIC REQUIRED("group", "Queue name"), REQUIRED("topic", "One of its topics")
+#define SELECTION                                                                           \
+  QUEUE_AND_TOPIC, OPTIONAL("ids", "An array of up to 100 job IDs, as numbers or strings"), \
+      OPTIONAL("task", "Instead of `ids`: the jobs with this event type"),                  \
+      OPTIONAL("all", "`true` instead of `ids`: the jobs of all tasks", .type = DB_BOOL),   \
+      OPTIONAL("state", "Only the jobs in this state"),                                     \
+      OPTIONAL("page",                                                                      \
+               "The previous `next_page`. With `ids` or `all`, `letters:OFFSET` "           \
                "selects only the dead jobs before an offset of the dead-letter topic")
 #define CHANGES                                                                             \
   "`changed` and `skipped`, the numbers of jobs; `jobs`, with `id`, `is_done` and the new " \
@@ -316,9 +347,9 @@ const struct api_route queue_routes[] = {
      .handle = list_queues,
      .list = "queues",
      .response =
-         "`queues`, each with `is_paused`, `is_ordered`, `max_running`, and `states`, the number "
-         "of jobs that are "
-         "`scheduled`, `waiting`, `running` and `retrying`. As in the metrics, `waiting` is the "
+         "`queues`, each with `is_paused`, `is_ordered`, `max_running`, `max_running_per_key`, "
+         "`history_ms`, and `states`, the number of jobs that are `scheduled`, `waiting`, "
+         "`running` and `retrying`. As in the metrics, `waiting` is the "
          "number available to workers, including retries that are due, `in_flight` the number "
          "leased, and `delayed` the number in a backoff. `dead_letters` is a lower bound if "
          "`has_more_dead_letters`. `oldest_waiting_at` is as in the view `queues`. `is_end` is as "
@@ -329,10 +360,10 @@ const struct api_route queue_routes[] = {
      "Describes a work queue.",
      {REQUIRED("group", "Queue name")},
      .handle = describe_queue,
-     .response = "`is_paused`, `is_ordered`, `max_running`, the number of `python_workers`, "
-                 "`topic_details` with the same counts for each topic, "
+     .response = "The settings in the list, the number of `python_workers`, "
+                 "`topic_details` with each topic's counts and `partitions`, "
                  "`member_list`, and with DescribeConfigs the `policy`, which has the retry "
-                 "settings and `max_running`."},
+                 "settings and limits."},
     {"POST",
      "/queues/{group}/pause",
      {OPERATION_ALTER_GROUP_CONFIGS},
@@ -351,25 +382,26 @@ const struct api_route queue_routes[] = {
      "/queues/{group}/limit",
      {OPERATION_ALTER_GROUP_CONFIGS},
      "Limits the jobs of a work queue that run at once, across all workers.",
-     {REQUIRED("group", "Queue name"), REQUIRED("max_running", "Maximum number of leased jobs",
-                                                .type = DB_INT4, .minimum = 1, .maximum = 999999)},
+     {REQUIRED("group", "Queue name"),
+      REQUIRED("max_running", "Maximum number of leased jobs", .type = DB_INT4, .minimum = 1,
+               .maximum = 999999),
+      PER_KEY},
      .statement = &limit_queue,
+     .handle = set_limit,
      .is_silent = true},
     {"DELETE",
      "/queues/{group}/limit",
      {OPERATION_ALTER_GROUP_CONFIGS},
      "Removes the limit on the running jobs of a work queue.",
-     {REQUIRED("group", "Queue name")},
+     {REQUIRED("group", "Queue name"), PER_KEY},
      .statement = &unlimit_queue,
      .is_silent = true},
     {"GET",
      "/queues/{group}/topics/{topic}/jobs",
      {OPERATION_CONSUME},
      "Lists unsettled jobs. Delivered jobs come first, and delayed ones last.",
-     {QUEUE_AND_TOPIC, OPTIONAL("state", "`scheduled`, `waiting`, `running` or `retrying`"), TASK,
-      OPTIONAL("page", "`next_page` from the previous response"),
-      OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 1000,
-               .otherwise = 100, .has_default = true)},
+     {QUEUE_AND_TOPIC, OPTIONAL("state", "`scheduled`, `waiting`, `running` or `retrying`"),
+      FILTERS, PAGE},
      .reads_records = true,
      .is_audited = true,
      .is_metered = true,
@@ -390,12 +422,24 @@ const struct api_route queue_routes[] = {
      .is_audited = true,
      .is_metered = true,
      .handle = describe_job,
-     .response = "The same members as in the list, `metadata`, `headers`, `failed_at`, "
-                 "`dead_letter_offset`, "
-                 "`is_discarded`, and 65,536 characters of "
-                 "the `key` and `payload`. If the topic no longer has the record, `timestamp` and "
-                 "the record's other members are `null`, "
-                 "unless the job has a dead letter that the client may read."},
+     .response =
+         "The same members as in the list, `metadata`, `headers`, `failed_at`, "
+         "`dead_letter_offset`, "
+         "`is_discarded`, the last 100 of `history_count` attempts as `history`, "
+         "`result_bytes`, and 65,536 characters of the `key`, `payload` and `result`. `timestamp` "
+         "and `payload` are `null` without the record or a readable dead letter."},
+    {"GET",
+     "/queues/{group}/topics/{topic}/history",
+     {OPERATION_CONSUME},
+     "Lists ended attempts, newest first.",
+     {QUEUE_AND_TOPIC, FILTERS, PAGE},
+     .reads_records = true,
+     .is_audited = true,
+     .is_metered = true,
+     .handle = list_attempts,
+     .response =
+         "`attempts` (`null` without a history), each with `id`, `attempt`, `outcome`, `error`, "
+         "`started_at`, `ended_at`, `event_type` and `key`; and `next_page`, as for jobs."},
     {"POST",
      "/queues/{group}/topics/{topic}/cancel",
      {OPERATION_CONSUME, OPERATION_PRODUCE},
@@ -422,9 +466,9 @@ const struct api_route queue_routes[] = {
      "Lists the dead letters that have not been redriven or discarded, newest first. The client "
      "must also be allowed to read the dead-letter topic.",
      {QUEUE_AND_TOPIC,
-      OPTIONAL("before", "`older` from the previous response", .type = DB_INT8,
-               .minimum = -MAX_POSITION, .maximum = MAX_POSITION),
-      TASK,
+      OPTIONAL("before", "The previous `older`", .type = DB_INT8, .minimum = -MAX_POSITION,
+               .maximum = MAX_POSITION),
+      FILTERS,
       OPTIONAL("limit", "Maximum number of results", .type = DB_INT4, .minimum = 1, .maximum = 200,
                .otherwise = 50, .has_default = true)},
      .reads_records = true,

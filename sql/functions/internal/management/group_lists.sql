@@ -57,7 +57,7 @@ CREATE OR REPLACE FUNCTION pgcursus_internal.show_queues(
 RETURNS TABLE (
   "group" text, members bigint, topics json, waiting bigint, in_flight bigint, delayed bigint, scheduled bigint,
   dead_letters bigint, has_more_dead_letters boolean, states json, is_paused boolean, is_ordered boolean, max_running int,
-  oldest_unread_at timestamptz, oldest_waiting_at timestamptz, total bigint)
+  max_running_per_key int, history_ms bigint, oldest_unread_at timestamptz, oldest_waiting_at timestamptz, total bigint)
 LANGUAGE sql VOLATILE SECURITY DEFINER
 SET search_path = pgcursus_internal, pgcursus, pg_catalog, pg_temp
 SET client_min_messages = warning SET debug_print_plan = off
@@ -66,7 +66,7 @@ AS $$
   SELECT g."group", g.members, visible_topics(g.topics, _hidden),
          f.available, f.running, f.delayed, f.scheduled, f.dead_letters, f.has_more_dead_letters,
          job_counts(f.scheduled, f.waiting, f.running, f.retrying), q.is_paused, q.is_ordered, q.max_running,
-         f.oldest_unread_at, f.oldest_waiting_at, p.total
+         q.max_running_per_key, q.history_ms, f.oldest_unread_at, f.oldest_waiting_at, p.total
     FROM page_of_groups(_names, _hidden, _search, _by_name, _skip, _max_count, 'share', _lists_partial) p
    CROSS JOIN LATERAL unnest(p.page) WITH ORDINALITY f
     JOIN every_group g ON g."group" = f.name
