@@ -236,6 +236,7 @@ int cmd_queue_list(struct cli *cli, int argc, char **argv);
 int cmd_queue_describe(struct cli *cli, int argc, char **argv);
 int cmd_queue_jobs(struct cli *cli, int argc, char **argv);
 int cmd_queue_job(struct cli *cli, int argc, char **argv);
+int cmd_queue_history(struct cli *cli, int argc, char **argv);
 int cmd_queue_retry(struct cli *cli, int argc, char **argv);
 int cmd_queue_cancel(struct cli *cli, int argc, char **argv);
 int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv);

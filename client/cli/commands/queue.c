@@ -62,9 +62,12 @@ static int print_queue(const struct cli *cli, struct json_object *queue) {
       {"MAX BACKOFF MS", "policy.max_backoff_ms", TABLE_NUMBER},
       {"MAX HOLD MS", "policy.max_hold_ms", TABLE_NUMBER},
       {"MAX RUNNING", "max_running", TABLE_NUMBER},
+      {"MAX RUNNING PER KEY", "max_running_per_key", TABLE_NUMBER},
+      {"HISTORY MS", "history_ms", TABLE_NUMBER},
       {"PYTHON WORKERS", "python_workers", TABLE_NUMBER},
   };
-  static const struct api_column columns[] = {{"TOPIC", "topic", TABLE_TEXT}, BACKLOG_COLUMNS};
+  static const struct api_column columns[] = {
+      {"TOPIC", "topic", TABLE_TEXT}, {"PARTITIONS", "partitions", TABLE_NUMBER}, BACKLOG_COLUMNS};
   int status = api_print_object(cli, queue, API_COLUMNS(properties));
   if (status != EXIT_DONE) return status;
   putchar('\n');
@@ -128,33 +131,37 @@ int cmd_queue_resume(struct cli *cli, int argc, char **argv) {
 }
 
 int cmd_queue_limit(struct cli *cli, int argc, char **argv) {
+  bool is_per_key = false;
+  const struct option_spec options[] = {
+      {0, "per-key", nullptr, OPTION_FLAG, &is_per_key, 0, 0, "Set max_running_per_key instead."},
+  };
   struct option_usage usage = {
       .command = "queue limit",
-      .synopsis = "GROUP N|none",
+      .synopsis = "GROUP N|none [options]",
       .description =
           "Sets max_running, the number of jobs of a work queue that can run at once across all "
           "workers. 'none' removes the limit. Jobs that are already running continue.",
-      .examples = "  pgcursus queue limit mailers 3\n  pgcursus queue limit mailers none\n",
+      .examples =
+          "  pgcursus queue limit mailers 3\n  pgcursus queue limit mailers none --per-key\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
   };
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 2, 2, &words, &status)) return status;
-  struct json_object *limit = NULL;
-  if (strcmp(argv[1], "none") == 0) {
-    status = api_request(cli, "DELETE /queues/{group}/limit", API_FIELDS({"group", argv[0]}), NULL);
-  } else {
-    char *end;
-    long long count = strtoll(argv[1], &end, 10);
-    if (*end != '\0' || count < 1)
-      return cli_error("invalid limit \"%s\": expected a positive integer or none", argv[1]);
-    struct json_object *parameters = API_FIELDS({"group", argv[0]});
-    json_object_object_add(parameters, "max_running", json_object_new_int64(count));
-    status = api_request(cli, "PUT /queues/{group}/limit", parameters, NULL);
-    if (status == EXIT_DONE) limit = json_object_new_int64(count);
-  }
+  bool is_none = strcmp(argv[1], "none") == 0;
+  char *end;
+  long long count = strtoll(argv[1], &end, 10);
+  if (!is_none && (*end != '\0' || count < 1))
+    return cli_error("invalid limit \"%s\": expected a positive integer or none", argv[1]);
+  status = api_request(cli, is_none ? "DELETE /queues/{group}/limit" : "PUT /queues/{group}/limit",
+                       API_FIELDS({"group", argv[0]}, {"max_running", is_none ? nullptr : argv[1]},
+                                  {"per_key", is_per_key ? "true" : nullptr}),
+                       nullptr);
   if (status != EXIT_DONE) return status;
+  const char *setting = is_per_key ? "max_running_per_key" : "max_running";
   struct json_object *outcome = API_FIELDS({"group", argv[0]});
-  json_object_object_add(outcome, "max_running", limit);
-  return api_print_outcome(cli, outcome, "set max_running of queue %s to %s", argv[0], argv[1]);
+  json_object_object_add(outcome, setting, is_none ? nullptr : json_object_new_int64(count));
+  return api_print_outcome(cli, outcome, "set %s of queue %s to %s", setting, argv[0], argv[1]);
 }
 
 int cmd_queue_schedules(struct cli *cli, int argc, char **argv) {

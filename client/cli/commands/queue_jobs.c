@@ -26,14 +26,15 @@ enum {
 struct visit {
   struct cli *cli;
   const char *group;
-  const char *named_topic;  /* the argument TOPIC, or NULL */
-  const char *topic;        /* the current one */
-  const char *state, *task; /* NULL: any */
-  int64_t limit;            /* of listed jobs per topic */
-  char **ids;               /* of the selected jobs */
-  int id_count;             /* 0: none were selected */
-  bool selects_all;         /* --all */
-  bool asks;                /* --interactive */
+  const char *named_topic;        /* the argument TOPIC, or NULL */
+  const char *topic;              /* the current one */
+  const char *state, *task, *key; /* NULL: any */
+  const struct listing *listing;  /* of a command that lists */
+  int64_t limit;                  /* of listed jobs per topic */
+  char **ids;                     /* of the selected jobs */
+  int id_count;                   /* 0: none were selected */
+  bool selects_all;               /* --all */
+  bool asks;                      /* --interactive */
   const struct action *action;
   int64_t found;                   /* jobs that were selected, in all topics */
   int64_t changed, skipped;        /* in the current topic */
@@ -43,7 +44,7 @@ struct visit {
 
 typedef int visit_topic(struct visit *visit);
 
-/* A route that returns pages of jobs. */
+/* A route that returns pages of jobs or attempts. */
 struct listing {
   const char *route;
   const char *rows;         /* the member with the jobs */
@@ -62,6 +63,11 @@ static const struct listing dead_jobs = {.route = "GET /queues/{group}/topics/{t
                                          .next = "older",
                                          .continuation = "before",
                                          .max_per_page = 200};
+static const struct listing ended_attempts = {.route = "GET /queues/{group}/topics/{topic}/history",
+                                              .rows = "attempts",
+                                              .next = "next_page",
+                                              .continuation = "page",
+                                              .max_per_page = 1000};
 
 static bool contains(struct json_object *names, const char *name) {
   for (size_t i = 0; i < api_length(names); i++) {
@@ -101,17 +107,25 @@ static void add_rows(struct visit *visit, struct json_object *jobs) {
   }
 }
 
+static void note_missing_history(const struct visit *visit) {
+  cli_notice(visit->cli,
+             "queue \"%s\" keeps no history of attempts and results. To keep one, call "
+             "configure_queue() with history => '7 days'",
+             visit->group);
+}
+
 /* Adds the topic's jobs to the output, up to the visit's limit. A page can be short or empty
  * without being the last. */
 static int list_topic(struct visit *visit) {
-  const struct listing *listing = listing_of(visit->state);
+  const struct listing *listing = visit->listing;
   const char *state = listing == &dead_jobs ? NULL : visit->state;
   struct json_object *page = NULL;
   int64_t left = visit->limit;
   int status;
   do {
-    struct json_object *parameters = API_FIELDS({"group", visit->group}, {"topic", visit->topic},
-                                                {"state", state}, {"task", visit->task});
+    struct json_object *parameters =
+        API_FIELDS({"group", visit->group}, {"topic", visit->topic}, {"state", state},
+                   {"task", visit->task}, {"key", visit->key});
     struct json_object *from = json_object_get(api_member(page, listing->next));
     if (from) json_object_object_add(parameters, listing->continuation, from);
     int64_t size = left < listing->max_per_page ? left : listing->max_per_page;
@@ -124,9 +138,15 @@ static int list_topic(struct visit *visit) {
     add_rows(visit, jobs);
   } while (status == EXIT_DONE && left > 0 && api_member(page, listing->next));
   if (status == EXIT_DONE && api_member(page, listing->next))
-    cli_notice(visit->cli, "%s may have more jobs; see --limit", visit->topic);
+    cli_notice(visit->cli, "%s may have more %s; see --limit", visit->topic,
+               listing == &ended_attempts ? "attempts" : "jobs");
+  if (status == EXIT_DONE && !api_member(page, listing->rows)) {
+    note_missing_history(visit);
+    status = EXIT_REJECTED;
+  }
   json_object_put(page);
   if (status != EXIT_DONE || !visit->task || visit->found > 0) return status;
+  if (visit->key || listing == &ended_attempts) return status; /* the sample has no such filter */
   return note_other_tasks(visit, visit->state);
 }
 
@@ -217,12 +237,16 @@ static int visit_topics(struct visit *visit, struct json_object *topics, visit_t
   return status;
 }
 
-/* ---- queue jobs, queue dead-letters and queue job -------------------------------------------- */
+/* ---- queue jobs, queue dead-letters, queue history and queue job ----------------------------- */
 
-#define TASK_OPTION(visit)                                       \
-  {                                                              \
-    0, "task", "TASK", OPTION_TEXT, &(visit).task, 0, 0,         \
-        "Only the jobs of this task, which is their event type." \
+#define TASK_OPTION(visit) \
+  { 0, "task", "TASK", OPTION_TEXT, &(visit).task, 0, 0, "Only the jobs with this event type." }
+#define KEY_OPTION(visit) \
+  { 0, "key", "KEY", OPTION_TEXT, &(visit).key, 0, 0, "Only this key." }
+#define ATTEMPT_COLUMNS                                                     \
+  {"ATTEMPT", "attempt", TABLE_NUMBER}, {"OUTCOME", "outcome", TABLE_TEXT}, \
+      {"STARTED AT", "started_at", TABLE_TEXT}, {                           \
+    "ENDED AT", "ended_at", TABLE_TEXT                                      \
   }
 
 static int list_jobs(struct visit *visit, int words, char **argv) {
@@ -239,12 +263,15 @@ static int list_jobs(struct visit *visit, int words, char **argv) {
       {"TASK", "event_type", TABLE_TEXT},       {"ERROR", "error", TABLE_FIRST_LINE},
   };
   struct json_object *topics;
+  visit->listing = listing_of(visit->state);
   int status = select_jobs(visit, words, argv, false, &topics);
-  if (status == EXIT_DONE && visit->state && strcmp(visit->state, "dead") == 0) {
+  if (status == EXIT_DONE && visit->listing == &dead_jobs) {
     status = visit_topics(visit, topics, list_topic, API_COLUMNS(dead_columns));
   } else if (status == EXIT_DONE) {
     status = visit_topics(visit, topics, list_topic, API_COLUMNS(unsettled_columns));
   }
+  if (status == EXIT_DONE && visit->key && visit->found == 0)
+    cli_notice(visit->cli, "for the ended attempts of a key, see: pgcursus queue history --key");
   json_object_put(topics);
   return status;
 }
@@ -263,6 +290,7 @@ int cmd_queue_jobs(struct cli *cli, int argc, char **argv) {
       {0, "state", "STATE", OPTION_TEXT, &visit.state, 0, 0,
        "Only jobs that are scheduled, waiting, running, retrying or dead."},
       TASK_OPTION(visit),
+      KEY_OPTION(visit),
       {'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, MAX_LIMIT,
        "Show at most N jobs per topic. Default: 100."},
   };
@@ -293,6 +321,7 @@ int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
   struct visit visit = {.cli = cli, .state = "dead", .limit = DEFAULT_LIMIT};
   const struct option_spec options[] = {
       TASK_OPTION(visit),
+      KEY_OPTION(visit),
       {'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, MAX_LIMIT,
        "Show at most N dead letters per topic. Default: 100."},
   };
@@ -311,6 +340,66 @@ int cmd_queue_dead_letters(struct cli *cli, int argc, char **argv) {
   int words, status;
   if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
   return list_jobs(&visit, words, argv);
+}
+
+int cmd_queue_history(struct cli *cli, int argc, char **argv) {
+  static const struct api_column columns[] = {
+      {"TOPIC", "topic", TABLE_TEXT},
+      {"ID", "id", TABLE_NUMBER},
+      ATTEMPT_COLUMNS,
+      {"KEY", "key", TABLE_TEXT},
+      {"TASK", "event_type", TABLE_TEXT},
+      {"ERROR", "error", TABLE_FIRST_LINE},
+  };
+  struct visit visit = {.cli = cli, .listing = &ended_attempts, .limit = DEFAULT_LIMIT};
+  const struct option_spec options[] = {
+      TASK_OPTION(visit),
+      KEY_OPTION(visit),
+      {'n', "limit", "N", OPTION_INTEGER, &visit.limit, 1, MAX_LIMIT,
+       "Attempts per topic. Default: 100."},
+  };
+  struct option_usage usage = {
+      .command = "queue history",
+      .synopsis = "GROUP [TOPIC] [options]",
+      .description = "Lists ended attempts, newest first.",
+      .examples = "  pgcursus queue history mailers --key ann\n",
+      .options = options,
+      .option_count = sizeof options / sizeof *options,
+  };
+  int words, status;
+  if (!cli_parse(cli, usage, argc, argv, 1, 2, &words, &status)) return status;
+  struct json_object *topics;
+  status = select_jobs(&visit, words, argv, false, &topics);
+  if (status == EXIT_DONE) status = visit_topics(&visit, topics, list_topic, API_COLUMNS(columns));
+  json_object_put(topics);
+  return status;
+}
+
+/* Prints the attempts of a job, and says what the output lacks. */
+static int print_history(const struct visit *visit, struct json_object *job) {
+  static const struct api_column columns[] = {ATTEMPT_COLUMNS,
+                                              {"ERROR", "error", TABLE_FIRST_LINE}};
+  struct json_object *history = api_member(job, "history");
+  int status = EXIT_DONE;
+  if (api_length(history) > 0) {
+    putchar('\n');
+    status = api_print_list(visit->cli, history, API_COLUMNS(columns));
+  } else if (history == nullptr) {
+    note_missing_history(visit);
+  } else {
+    cli_notice(visit->cli, "the history has no attempt of this job");
+  }
+  int64_t count = api_integer(job, "history_count"), bytes = api_integer(job, "result_bytes");
+  if (count > (int64_t)api_length(history)) {
+    cli_notice(visit->cli,
+               "only the last %zu of %" PRId64 " attempts are shown; the view job_attempts has all",
+               api_length(history), count);
+  }
+  if (bytes > (int64_t)strlen(group_text(job, "result"))) {
+    cli_notice(visit->cli, "the result is truncated; job_status() returns all %" PRId64 " bytes",
+               bytes);
+  }
+  return status;
 }
 
 static int request_job(const struct visit *visit, const char *id, struct json_object **job) {
@@ -335,13 +424,15 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv) {
       {"KEY", "key", TABLE_TEXT},
       {"PAYLOAD BYTES", "payload_bytes", TABLE_NUMBER},
       {"PAYLOAD", "payload", TABLE_TEXT},
+      {"RESULT", "result", TABLE_TEXT},
   };
   struct option_usage usage = {
       .command = "queue job",
       .synopsis = "GROUP [TOPIC] ID",
       .description =
-          "Shows a job in any state, with the first 65,536 characters of its key and payload. The "
-          "ID is the result of publish(), and negative for a record that was written otherwise. "
+          "Shows a job in any state, with its last 100 attempts, and 65,536 characters of its key, "
+          "payload and result. The ID is the result of publish(), and negative for a record that "
+          "was written otherwise. "
           "TOPIC may be omitted if the queue has only one.",
       .examples = "  pgcursus queue job mailers 4711\n  pgcursus queue job mailers mails 4711\n",
       .takes_negative_numbers = true,
@@ -360,8 +451,7 @@ int cmd_queue_job(struct cli *cli, int argc, char **argv) {
   json_object_put(topics);
   if (status != EXIT_DONE) return status;
   status = api_print_object(cli, job, API_COLUMNS(properties));
-  if (!cli->json && strcmp(group_text(job, "state"), "completed") == 0)
-    cli_notice(cli, "a queue does not keep the attempts or the end time of a completed job");
+  if (status == EXIT_DONE && !cli->json) status = print_history(&visit, job);
   json_object_put(job);
   return status;
 }

@@ -129,7 +129,7 @@ def test_jobs_are_counted_and_listed_by_state(broker, topic, queue):
     assert (letter["topic"], letter["offset"], letter["payload"], letter["attempts"]) == (topic, 2, "2", 1)
     assert run(broker, "queue", "dead-letters", queue)[1].endswith("bad  address\n"), "no escape reaches the terminal"
     described = run(broker, "queue", "describe", queue)[1].splitlines()
-    assert described[3].split()[-1] == "3" and described[-1].split() == [topic, "1", "4", "1", "1", "1"]
+    assert described[3].split()[-1] == "3" and described[-1].split() == [topic, "1", "1", "4", "1", "1", "1"]
     names = ("waiting_jobs", "in_flight_jobs", "delayed_jobs", "dead_letters")
     series = [f'pgcursus_queue_{name}{{group="{queue}"}}' for name in names]
     wait_until(lambda: [metric_of(broker, each) for each in series] == [4, 1, 1, 1], every=0.2)
@@ -279,6 +279,62 @@ def test_the_running_jobs_of_a_queue_can_be_limited(broker, topic, queue):
         assert rows(broker, "describe", queue)[0]["policy"]["max_running"] == limit
     for word, status in ("0", 2), ("3x", 2), ("", 2), ("1000000", 1):
         assert run(broker, "queue", "limit", queue, word)[0] == status, word
+
+
+def test_the_running_jobs_of_each_key_can_be_limited(broker, topic, queue):
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}', max_running => 9)")
+    for word, limit in ("1000", 1000), ("none", None):
+        assert rows(broker, "limit", queue, word, "--per-key") == [{"group": queue, "max_running_per_key": limit}]
+        [shown] = rows(broker, "describe", queue)
+        assert (shown["max_running"], shown["max_running_per_key"]) == (9, limit)
+    status, _, errors = run(broker, "queue", "limit", queue, 1001, "--per-key")
+    assert status == 1 and "1001 is not between 1 and 1000" in errors
+
+
+def attempt(broker, queue, topic, outcome):
+    sql(broker.dsn, f"SELECT pgcursus.{outcome} FROM pgcursus.take('{queue}', '{topic}', 1, '10 minutes')")
+
+
+def test_a_job_that_failed_twice_and_then_succeeded_is_found_by_its_key(broker, topic, queue):
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}', history => '1 day')")
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', k, 'x') FROM unnest('{{ann,bob,ann,bob}}'::text[]) k")
+    attempt(broker, queue, topic, r"retry(receipt, '0', E'time\x1bout\ntraceback')")
+    attempt(broker, queue, topic, "retry(receipt, '0', 'refused')")
+    attempt(broker, queue, topic, r"""acknowledge(receipt, result => E'{"sent": "\u009b"}')""")
+    attempt(broker, queue, topic, "reject(receipt)")
+
+    found = [(row["id"], row["attempt"], row["outcome"]) for row in rows(broker, "history", queue, "--key", "ann")]
+    assert found == [(-1, 3, "completed"), (-1, 2, "failed"), (-1, 1, "failed")]
+    status, out, errors = run(broker, "queue", "history", queue, "-n", 2)
+    assert status == 0 and "bob" in out.splitlines()[1] and "more attempts" in errors
+    assert [job["offset"] for job in rows(broker, "jobs", queue, "--key", "ann")] == [2]
+    wait_until(lambda: rows(broker, "dead-letters", queue, "--key", "bob"), every=0.2, what="the dead letter")
+    assert rows(broker, "dead-letters", queue, "--key", "ann") == []
+
+    status, out, errors = run(broker, "queue", "job", queue, -1)
+    assert (status, errors) == (0, "") and '{"sent": ' in out and not set(out) & set("\x1b\x9b")
+    table = [line.split() for line in out.splitlines()[-3:]]
+    assert [words[:2] + words[4:] for words in table] == [
+        ["1", "failed", "time", "out"],
+        ["2", "failed", "refused"],
+        ["3", "completed", "-"],
+    ]
+    assert ["HISTORY", "MS", "86400000"] in map(
+        str.split, run(broker, "queue", "describe", queue)[1].upper().splitlines()
+    )
+
+
+def test_a_job_says_what_its_output_lacks(broker, topic, queue):
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', topic => '{topic}', max_attempts => 200)")
+    publish(broker, topic, 1)
+    for command, expected in (["job", queue, -1], 0), (["history", queue], 1):
+        status, _, errors = run(broker, "queue", *command)
+        assert status == expected and "keeps no history" in errors and "configure_queue()" in errors
+    sql(broker.dsn, f"SELECT pgcursus.configure_queue('{queue}', history => '1 day')")
+    sql(broker.dsn, f"SELECT pgcursus.retry(receipt, '0') FROM pgcursus.take('{queue}', '{topic}');" * 100)
+    attempt(broker, queue, topic, "acknowledge(receipt, result => to_jsonb(repeat('€', 70000)))")
+    errors = run(broker, "queue", "job", queue, -1)[2]
+    assert "last 100 of 101 attempts" in errors and "all 210002 bytes" in errors
 
 
 def test_a_paused_queue_delivers_nothing_until_it_is_resumed(broker, topic, queue):
