@@ -6,6 +6,7 @@ import pytest
 from selenium.webdriver.common.keys import Keys
 
 import share_consumer
+import srwv_wire
 from credentials import set_user
 from harness import DUE_TIMES_CHANGED, ROOT, sql, wait_until
 from python_project import Project
@@ -470,9 +471,82 @@ def test_the_running_jobs_of_a_queue_can_be_limited(browser, mailers):
         browser.click("Limit")
         browser.fill("Max running jobs", text)
         browser.check_page("queue-limit")
-        browser.click("Save the limit")
+        browser.click("Save the limits")
         browser.see(f"Max running jobs\n{shown}")
         assert sql(mailers.dsn, stored) == [[text or "-1"]]
+
+
+def test_the_running_jobs_of_each_key_can_be_limited(browser, mailers):
+    stored = "SELECT max_running, coalesce(max_running_per_key, -1) FROM pgcursus.queue_configs"
+    browser.open(mailers, "queues/mailers")
+    browser.see("Max running jobs per key\nno limit", "History\nnone", "Partitions\n1 in mails")
+    for text, shown in ("2", "2"), ("", "no limit"):
+        browser.open_dialog("Limit")
+        sql(mailers.dsn, "SELECT pgcursus.configure_queue('mailers', max_running => 7)")  # a field that stays unchanged
+        browser.fill("Max running jobs per key", text)
+        browser.click("Save the limits")
+        browser.see(f"Max running jobs per key\n{shown}")
+        assert ("limit 2 per key" in browser.text()) == bool(text)
+        assert sql(mailers.dsn, stored) == [["7", text or "-1"]]
+
+
+def attempt(broker, outcome, count=1):
+    sql(broker.dsn, f"SELECT pgcursus.{outcome} {TAKE.format(count)}")
+
+
+def test_a_job_that_failed_twice_and_then_succeeded_is_found_by_its_key(browser, mailers):
+    sql(mailers.dsn, "SELECT pgcursus.configure_queue('mailers', history => '7 days')")
+    attempt(mailers, r"retry(receipt, '0', E'<i>Timeout</i> after 5 s\nTraceback: line 7')")
+    attempt(mailers, "retry(receipt, '0', '421 try again later')")
+    attempt(mailers, """acknowledge(receipt, result => '{"message_id": 9007199254740993, "note": "<u>sent</u>"}')""")
+    attempt(mailers, "acknowledge(receipt)", 39)
+    publish(mailers, "digest", 20)
+    attempt(mailers, "acknowledge(receipt)", 20)
+    browser.open(mailers, "queues/mailers")
+    browser.click("History")
+    browser.see("Ended attempts", "History\n7 days", "digest")
+    browser.click("Older")
+    browser.see("Page 2", "421 try again later")
+    browser.check_page("queue-history")
+    browser.fill("Key", "key-0\n")
+    browser.see("Ended attempts with the key “key-0”")
+    wait_until(lambda: browser.texts("td.outcome") == ["completed", "failed", "failed"], what="the key's attempts")
+    browser.click(str(FIRST_ID))
+    browser.see("State\ncompleted", "9007199254740993", "<u>sent</u>")
+    assert browser.texts("td.outcome") == ["failed", "failed", "completed"] and "Traceback" not in browser.text()
+    browser.click("<i>Timeout</i> after 5 s")
+    browser.see("Traceback: line 7")
+    browser.check_page("job-history")
+
+    with srwv_wire.Client(mailers.listen) as client:
+        client.call("delete_records", topic="mails", before_offset=40)
+    browser.open(mailers, f"queues/mailers/jobs/{FIRST_ID}")
+    browser.see("The record is no longer stored.", "421 try again later", "<u>sent</u>", "welcome")
+    browser.click("key-0")
+    browser.see("Ended attempts with the key “key-0”", "421 try again later")
+
+
+def test_a_job_says_what_its_page_lacks(browser, mailers):
+    for page in f"/jobs/{FIRST_ID}", "?state=history":
+        browser.open(mailers, f"queues/mailers{page}")
+        browser.see("keeps no history", "configure_queue('mailers', history => '7 days')")
+    browser.check_page("queue-no-history")
+    sql(mailers.dsn, "SELECT pgcursus.configure_queue('mailers', history => '7 days', max_attempts => 200)")
+    sql(mailers.dsn, f"SELECT pgcursus.retry(receipt, '0') {TAKE.format(1)};" * 100)
+    attempt(mailers, "acknowledge(receipt, result => to_jsonb(repeat('x', 70000)))")
+    browser.open(mailers, f"queues/mailers/jobs/{FIRST_ID}")
+    browser.see("Showing 100 of 101.", "The result is truncated.")
+
+
+@pytest.mark.parametrize("state, verb", [("dead", "Discard"), ("waiting", "Cancel")])
+def test_an_action_on_all_jobs_of_a_key_leaves_other_keys(browser, mailers, state, verb):
+    reject(mailers, 40 if state == "dead" else 0)
+    browser.open(mailers, "queues/mailers")
+    browser.fill("Key", "key-1\n")
+    browser.see("jobs with the key “key-1”", "1 job", "of all keys")
+    confirm(browser, f"{verb} all", f"{verb} 1 job")
+    browser.see(f"There are no {state} jobs with the key “key-1”.")
+    assert states(mailers, 0, 1, 10) == [state, "cancelled", state]
 
 
 def test_the_retry_policy_is_exact(browser, mailers):

@@ -8,7 +8,15 @@ import { useLoader } from '../core/loader';
 import { Dialog } from '../parts/dialog';
 import { present } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
-import { type Collection, type JobFilter, type SeenJob, collect, readJobs } from './job_pages';
+import {
+  type Collection,
+  type JobFilter,
+  type SeenJob,
+  collect,
+  describeSearch,
+  isNarrowed,
+  readJobs,
+} from './job_pages';
 import { type Job, type Queue, type Source, queuePath, sourcePath } from './queue_parts';
 
 const idsPerRequest = 100;
@@ -188,7 +196,7 @@ interface AllProps {
   onDone(): void;
 }
 
-function AllOfTask({ action, filter, onDone }: AllProps): ReactNode {
+function AllFound({ action, filter, onDone }: AllProps): ReactNode {
   const load = useLoader<Collection>(
     filter,
     ({ next }) => (next === null ? null : 0),
@@ -210,7 +218,8 @@ function AllOfTask({ action, filter, onDone }: AllProps): ReactNode {
         {(found) => (
           <p>
             {ids ? 'These are all' : `Counting… ${plural(found.jobs.size, 'job')} so far, of all`} {filter.state} jobs
-            of the task {filter.task} in topic {filter.topic}. {ids && laterJobs}
+            {describeSearch({ ...filter, task: filter.task && `the task ${filter.task}` })} in topic {filter.topic}.{' '}
+            {ids && laterJobs}
           </p>
         )}
       </Loaded>
@@ -250,7 +259,7 @@ function AllDead({ action, filter, onDone }: AllProps): ReactNode {
   );
 }
 
-export const offersAll = ({ state, task }: JobFilter): boolean => state === 'dead' || task !== '';
+export const offersAll = (filter: JobFilter): boolean => filter.state === 'dead' || isNarrowed(filter);
 
 export const confirmAll = (props: AllProps): ReactElement =>
-  props.filter.task ? <AllOfTask {...props} /> : <AllDead {...props} />;
+  isNarrowed(props.filter) ? <AllFound {...props} /> : <AllDead {...props} />;

@@ -1,4 +1,4 @@
-// One job of a work queue: its state, last error and record.
+// One job of a work queue: its state, result, last error, attempts and record.
 
 import type { ReactNode } from 'react';
 import { queuePage, recordsPage } from '../core/addresses';
@@ -8,12 +8,14 @@ import { full, number, size } from '../core/format';
 import { useLoader } from '../core/loader';
 import { useQuery } from '../core/router';
 import { Opener } from '../parts/dialog';
+import { JsonOrText } from '../parts/json_tree';
 import { Card, Empty, Facts, Head, Note } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { type Tone, muted, pill, topicLinks } from '../parts/values';
 import type { Contents } from '../records/record';
 import { Content, Headers } from '../records/record_details';
 import { actionsFor, confirmJobs, phrase } from './actions';
+import { type Attempt, JobAttempts, keyLink } from './history';
 import {
   type Job,
   type Queue,
@@ -30,7 +32,13 @@ interface Details extends Job, Contents {
   partition: number | null;
   metadata: string | null;
   is_discarded: boolean;
+  history: Attempt[] | null;
+  history_count: number | null;
+  result: string | null; // JSON, which may be truncated
+  result_bytes: number | null;
 }
+
+const maxLinkedKeyCharacters = 1000; // a longer one may not fit in an address
 
 const tones: Partial<Record<Job['state'], Tone>> = {
   running: 'accent',
@@ -39,7 +47,9 @@ const tones: Partial<Record<Job['state'], Tone>> = {
   completed: 'good',
 };
 
-function Status({ job }: { job: Details }): ReactNode {
+const hasOutput = (job: Details) => job.result !== null || Boolean(job.error);
+
+function Status({ queue, job }: { queue: string; job: Details }): ReactNode {
   const state = (
     <>
       {pill(job.is_discarded ? 'discarded' : job.state, tones[job.state])} {muted(nextStep(job))}
@@ -63,19 +73,31 @@ function Status({ job }: { job: Details }): ReactNode {
     ['Metadata', job.metadata],
   ];
   return (
-    <Card title="Status" kind="half">
+    <Card title="Status" kind={hasOutput(job) ? 'half' : undefined}>
       <Facts
         facts={[
           ['State', state],
-          job.state === 'completed' && [
-            'History',
-            muted('A queue does not keep the attempts or the end time of a completed job.'),
-          ],
           job.id! < 0 && ['ID', muted(negativeIds)],
           ...texts.filter(([, text]) => text),
+          job.key !== null && ['Key', keyLink(queue, job.topic, job.key, maxLinkedKeyCharacters)],
           job.offset !== null && ['Partition and offset', position],
         ]}
       />
+    </Card>
+  );
+}
+
+function Result({ text, bytes }: { text: string; bytes: number }): ReactNode {
+  return (
+    <Card title="Result" aside={size(bytes)}>
+      <div className="inside inspect single">
+        {bytesOf(text).length < bytes && (
+          <p className="muted">The result is truncated. job_status() returns all of it.</p>
+        )}
+        <div className="box" tabIndex={0}>
+          <JsonOrText text={text} />
+        </div>
+      </div>
     </Card>
   );
 }
@@ -130,7 +152,7 @@ async function readJob(
 }
 
 export function JobPage({ queue, id }: { queue: string; id: string }): ReactNode {
-  const { find, ...list } = useQuery('find', 'topic', 'state', 'task', 'pages'); // the list that the user came from
+  const { find, ...list } = useQuery('find', 'topic', 'state', 'task', 'key', 'pages'); // the list that the user came from
   const load = useLoader(isJobId(id) && { queue, topic: list.topic, find, id }, 5, (signal) =>
     readJob(queue, list.topic, find !== '', id, signal),
   );
@@ -160,19 +182,23 @@ export function JobPage({ queue, id }: { queue: string; id: string }): ReactNode
         <Loaded load={load}>
           {(job) => (
             <div className="grid top">
-              <Status job={job} />
-              <div className="stack half">
-                {job.error && (
-                  <Card title="Last error">
-                    <div className="inside">
-                      <pre className="value" tabIndex={0}>
-                        {job.error}
-                      </pre>
-                    </div>
-                  </Card>
-                )}
-                <JobRecord job={job} />
-              </div>
+              <Status queue={queue} job={job} />
+              {hasOutput(job) && (
+                <div className="stack half">
+                  {job.result !== null && <Result text={job.result} bytes={job.result_bytes!} />}
+                  {job.error && (
+                    <Card title="Last error">
+                      <div className="inside">
+                        <pre className="value" tabIndex={0}>
+                          {job.error}
+                        </pre>
+                      </div>
+                    </Card>
+                  )}
+                </div>
+              )}
+              <JobAttempts queue={queue} attempts={job.history} total={job.history_count} />
+              <JobRecord job={job} />
             </div>
           )}
         </Loaded>

@@ -12,13 +12,22 @@ import { Loaded } from '../parts/loaded';
 import { type Column, Pager, Table } from '../parts/table';
 import { ago, commaSeparated, count, muted, pill, unknown } from '../parts/values';
 import { actionsFor, confirmAll, confirmJobs, offersAll, phrase } from './actions';
-import { type Collection, type JobFilter, type JobPage, collect, idsOf, readJobs } from './job_pages';
+import {
+  type Collection,
+  type JobFilter,
+  type JobPage,
+  collect,
+  describeSearch,
+  idsOf,
+  isNarrowed,
+  readJobs,
+} from './job_pages';
 import { type Job, negativeIds, nextStep } from './queue_parts';
 
 const maxCountedPages = 10;
 
-const taskLink = ({ queue, topic, state }: JobFilter, task: string): ReactNode => (
-  <a className="pill" href={queuePage(queue, { topic, state, task })} title="Show only the jobs of this task">
+const taskLink = ({ queue, topic, state, key }: JobFilter, task: string): ReactNode => (
+  <a className="pill" href={queuePage(queue, { topic, state, task, key })} title="Show only the jobs of this task">
     {task}
   </a>
 );
@@ -91,7 +100,7 @@ interface JobTableProps {
 
 function JobTable({ title, filter, page, selected, onSelect }: JobTableProps): ReactNode {
   const ids = idsOf(page.jobs);
-  const place = useQuery('state', 'task', 'pages');
+  const place = useQuery('state', 'task', 'key', 'pages');
   const choice: Column<Job> | false = onSelect && {
     title: (
       <>
@@ -129,9 +138,9 @@ function JobTable({ title, filter, page, selected, onSelect }: JobTableProps): R
   );
 }
 
-// The counts of the tiles cover all tasks.
-function useTaskCount(filter: JobFilter): string | undefined {
-  return useLoader(filter.task !== '' && filter, 30, async (signal) => {
+// The counts of the tiles cover all tasks and keys.
+function useFoundCount(filter: JobFilter): string | undefined {
+  return useLoader(isNarrowed(filter) && filter, 30, async (signal) => {
     let found: Collection | undefined;
     for (let pages = 0; pages < maxCountedPages && found?.next !== null; pages++)
       found = await collect(filter, found, signal);
@@ -147,6 +156,7 @@ interface NoJobsProps {
 // The filter needs a task's full name, so it offers those that contain the text, or else all.
 function NoJobs({ filter, tasks }: NoJobsProps): ReactNode {
   const { state, task } = filter;
+  if (filter.key) return `There are no ${state} jobs${describeSearch(filter)}.`;
   if (!task) return `No job is ${state}.`;
   const others = tasks.filter((each) => each !== task);
   const similar = others.filter((each) => each.toLowerCase().includes(task.toLowerCase()));
@@ -166,15 +176,15 @@ function NoJobs({ filter, tasks }: NoJobsProps): ReactNode {
 
 // `tasks` are some of those that have jobs in this state.
 export function JobList({ title: stateTitle, filter, tasks }: NoJobsProps & { title: string }): ReactNode {
-  const { state, task } = filter;
-  const title = `${stateTitle} jobs${task ? ` of ${task}` : ''}`;
+  const { state } = filter;
+  const title = `${stateTitle} jobs${describeSearch(filter)}`;
   const cursors = useCursorsInAddress();
   const from = cursors.current;
   const load = useLoader({ filter, from }, 5, (signal) => readJobs(filter, from, state === 'dead' ? 25 : 100, signal));
-  const taskCount = useTaskCount(filter);
+  const foundCount = useFoundCount(filter);
   // The page from which jobs are selected stays on the screen.
-  const [selection, setSelection] = useState<{ task: string; page: JobPage; ids: string[] }>();
-  if (selection && selection.task !== task) setSelection(undefined);
+  const [selection, setSelection] = useState<{ title: string; page: JobPage; ids: string[] }>();
+  if (selection && selection.title !== title) setSelection(undefined);
   const selected = selection?.ids ?? [];
   const page = selection?.page ?? load.data;
   // A click on a button also applies a task that has been typed. The buttons therefore stay while its jobs are loaded.
@@ -197,7 +207,7 @@ export function JobList({ title: stateTitle, filter, tasks }: NoJobsProps & { ti
           <h2 ref={heading} tabIndex={-1}>
             {title}
           </h2>
-          {taskCount && muted(taskCount)}
+          {foundCount && muted(foundCount)}
           {selection && muted(`${number(selected.length)} selected; the list is not being updated`)}
         </div>
         <div className="actions">
@@ -236,7 +246,7 @@ export function JobList({ title: stateTitle, filter, tasks }: NoJobsProps & { ti
                 page={shown}
                 selected={selected}
                 onSelect={
-                  actions.length > 0 && ((ids) => setSelection(ids.length ? { task, page: shown, ids } : undefined))
+                  actions.length > 0 && ((ids) => setSelection(ids.length ? { title, page: shown, ids } : undefined))
                 }
               />
             ) : (

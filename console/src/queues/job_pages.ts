@@ -4,10 +4,20 @@ import { get } from '../core/api';
 import type { Integer } from '../core/exact_json';
 import { type Job, type ListedState, type Source, sourcePath } from './queue_parts';
 
-export interface JobFilter extends Source {
-  state: ListedState;
+export interface Search extends Source {
   task: string; // empty: all
+  key: string; // likewise
 }
+
+export interface JobFilter extends Search {
+  state: ListedState;
+}
+
+export const isNarrowed = ({ task, key }: Search): boolean => task !== '' || key !== '';
+
+// What follows "jobs" or "attempts" in a title.
+export const describeSearch = ({ task, key }: Search): string =>
+  (task && ` of ${task}`) + (key && ` with the key “${key}”`);
 
 export interface JobPage {
   jobs: Job[];
@@ -25,18 +35,18 @@ export async function readJobs(
   limit: number,
   signal: AbortSignal,
 ): Promise<JobPage> {
-  const { state, task } = filter;
+  const { state, task, key } = filter;
   const path = sourcePath(filter);
   for (let attempt = 1; ; attempt++) {
     let page: JobPage;
     if (state === 'dead') {
       type Letters = { dead_letters: Job[]; older: Integer | null; dead_letter_topic: string };
-      const found = await get<Letters>(`${path}/dead-letters`, { task, before: from, limit }, signal);
+      const found = await get<Letters>(`${path}/dead-letters`, { task, key, before: from, limit }, signal);
       page = { jobs: found.dead_letters, next: found.older, deadLetterTopic: found.dead_letter_topic };
     } else {
       const found = await get<{ jobs: Job[]; next_page: string | null }>(
         `${path}/jobs`,
-        { state, task, page: from, limit },
+        { state, task, key, page: from, limit },
         signal,
       );
       page = { jobs: found.jobs, next: found.next_page };
@@ -73,6 +83,6 @@ export async function collect(
 
 // The tasks of the first jobs in a state.
 export async function readTasks(filter: JobFilter, signal: AbortSignal): Promise<string[]> {
-  const { jobs } = await readJobs({ ...filter, task: '' }, undefined, taskSample, signal);
+  const { jobs } = await readJobs({ ...filter, task: '', key: '' }, undefined, taskSample, signal);
   return [...new Set(jobs.flatMap((job) => job.event_type || []))].sort();
 }

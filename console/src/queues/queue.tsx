@@ -1,4 +1,4 @@
-// One work queue: its jobs by state, and its schedules, members and retry policy.
+// One work queue: its jobs by state, and its history, schedules, members and settings.
 
 import { type FormEvent, type ReactNode, useEffect, useState } from 'react';
 import { jobPage, queuePage } from '../core/addresses';
@@ -10,13 +10,14 @@ import { useRights } from '../core/session';
 import { durations } from '../core/units';
 import { Members, QueueTabs } from '../groups/group_parts';
 import { Dialog, Opener } from '../parts/dialog';
-import { FilterField, Select, TextField } from '../parts/fields';
-import { Card, Facts, Head, Note, Notice } from '../parts/layout';
+import { FilterField, Select, TextField, useForm } from '../parts/fields';
+import { Card, Facts, Head, Note, Notice, present } from '../parts/layout';
 import { Loaded } from '../parts/loaded';
 import { tell } from '../parts/messages';
 import { topicLinks } from '../parts/values';
+import { History } from './history';
 import { JobList } from './job_list';
-import { readTasks } from './job_pages';
+import { isNarrowed, readTasks } from './job_pages';
 import {
   type Backlog,
   type ListedState,
@@ -68,17 +69,31 @@ function FindJob({ queue, topic }: { queue: string; topic: string }): ReactNode 
 }
 
 function Jobs({ queue }: { queue: Queue }): ReactNode {
-  const wanted = useQuery('topic', 'state', 'task');
+  const wanted = useQuery('topic', 'state', 'task', 'key');
   const named = queue.topic_details.filter((row) => row.topic === wanted.topic);
   const urgent = mostUrgent(named.length ? named : queue.topic_details);
   const { topic } = urgent;
-  const state = listedStates.find((each) => each === wanted.state) ?? urgent.state;
+  const state = [...listedStates, 'history' as const].find((each) => each === wanted.state) ?? urgent.state;
   useEffect(() => setQuery({ topic, state }), [topic, state]); // the list must not change with the counts
   const backlog = queue.topic_details.find((row) => row.topic === topic)!;
-  const filter = { queue: queue.group, topic, state, task: wanted.task };
+  const search = { queue: queue.group, topic, task: wanted.task, key: wanted.key };
+  const filter = { ...search, state: state === 'history' ? urgent.state : state };
+  const tile = (each: typeof state, title: string, value: string, note: string) => (
+    <a
+      key={each}
+      href={queuePage(queue.group, { topic, state: each, task: wanted.task, key: wanted.key })}
+      aria-current={each === state || undefined}
+    >
+      <span>{title}</span>
+      <strong>{value}</strong>
+      <span>{note}</span>
+    </a>
+  );
+  const scope = `of all ${present([wanted.task && 'tasks', wanted.key && 'keys']).join(' and ')}`;
   const rights = useRights({ group: queue.group, topic });
   const tasks =
-    useLoader(rights.may('consume') && { ...filter, task: '' }, null, (signal) => readTasks(filter, signal)).data ?? [];
+    useLoader(rights.may('consume') && { ...filter, task: '', key: '' }, null, (signal) => readTasks(filter, signal))
+      .data ?? [];
   const schedules = useApi<ScheduleList>(rights.may('describe_topic') && '/schedules', { topic }, 5);
   const topicChoices = queue.topic_details.map((row): [string, string] => [
     row.topic,
@@ -116,32 +131,40 @@ function Jobs({ queue }: { queue: Queue }): ReactNode {
                 <option key={task} value={task} />
               ))}
             </datalist>
+            <FilterField
+              label="Key"
+              placeholder="any key"
+              value={wanted.key}
+              onChange={(key) => setQuery({ key, pages: '' })}
+            />
             <FindJob queue={queue.group} topic={topic} />
           </>
         )}
       </div>
       <nav className="tiles states" aria-label="Job states">
-        {listedStates.map((each) => (
-          <a
-            key={each}
-            href={queuePage(queue.group, { topic, state: each, task: wanted.task })}
-            aria-current={each === state || undefined}
-          >
-            <span>{states[each][0]}</span>
-            <strong>{each === 'dead' ? deadLetterCount(backlog) : number(backlog.states[each])}</strong>
-            <span>{wanted.task ? 'of all tasks' : states[each][1]}</span>
-          </a>
-        ))}
+        {listedStates.map((each) =>
+          tile(
+            each,
+            states[each][0],
+            each === 'dead' ? deadLetterCount(backlog) : number(backlog.states[each]),
+            isNarrowed(search) ? scope : states[each][1],
+          ),
+        )}
+        {queue.history_ms === null
+          ? tile('history', 'History', 'none', 'no attempts are kept')
+          : tile('history', 'History', durations.format(queue.history_ms), 'of ended attempts')}
       </nav>
       <div className="grid">
-        {rights.may('consume') ? (
-          <JobList key={`${queue.group} ${topic} ${state}`} title={states[state][0]} filter={filter} tasks={tasks} />
-        ) : (
+        {!rights.may('consume') ? (
           <Card title="Jobs">
             <Loaded load={rights}>
               {() => <Note>Seeing jobs needs read access to the queue and to its topic.</Note>}
             </Loaded>
           </Card>
+        ) : state === 'history' ? (
+          <History search={search} />
+        ) : (
+          <JobList key={`${queue.group} ${topic} ${state}`} title={states[state][0]} filter={filter} tasks={tasks} />
         )}
         {schedules.data && schedules.data.total > 0 && (
           <Card title="Schedules">
@@ -170,27 +193,46 @@ function PauseDialog({ queue: { group: name, is_paused: isPaused } }: { queue: Q
   );
 }
 
-function LimitDialog({ name, limit }: { name: string; limit: number | null }): ReactNode {
-  const [text, setText] = useState(String(limit ?? ''));
+function LimitDialog({ queue }: { queue: Queue }): ReactNode {
+  const [initial] = useState({
+    total: String(queue.max_running ?? ''),
+    perKey: String(queue.max_running_per_key ?? ''),
+  });
+  const [limits, bind] = useForm(initial);
   async function submit() {
-    if (text === '') {
-      await send('DELETE', `${queuePath(name)}/limit`);
-      return `Queue ${name} has no limit.`;
+    const path = `${queuePath(queue.group)}/limit`;
+    for (const name of ['total', 'perKey'] as const) {
+      if (limits[name] === initial[name]) continue;
+      const scope = { per_key: name === 'perKey' };
+      if (limits[name] === '') await send('DELETE', path, scope);
+      else await send('PUT', path, { ...scope, max_running: Number(limits[name]) });
     }
-    await send('PUT', `${queuePath(name)}/limit`, { max_running: Number(text) });
-    return `Queue ${name} has a limit of ${plural(Number(text), 'running job')}.`;
+    const described = present([
+      limits.total && plural(Number(limits.total), 'running job'),
+      limits.perKey && `${plural(Number(limits.perKey), 'running job')} per key`,
+    ]).join(', and of ');
+    return `Queue ${queue.group} has ${described ? `a limit of ${described}` : 'no limit'}.`;
   }
+  const field = { type: 'number', min: 1, placeholder: 'no limit' };
   return (
-    <Dialog title={`Limit the running jobs of ${name}`} button="Save the limit" onSubmit={submit}>
+    <Dialog title={`Limit the running jobs of ${queue.group}`} button="Save the limits" onSubmit={submit}>
       <TextField
         label="Max running jobs"
         hint="Across all workers. Leave it empty for no limit."
-        type="number"
-        min={1}
         max={999999}
-        placeholder="no limit"
-        value={text}
-        onChange={setText}
+        {...field}
+        {...bind('total')}
+      />
+      <TextField
+        label="Max running jobs per key"
+        hint={
+          queue.is_ordered
+            ? 'This queue is ordered, so one job of a key runs at a time in any case.'
+            : 'The jobs of other keys proceed meanwhile.'
+        }
+        max={1000}
+        {...field}
+        {...bind('perKey')}
       />
     </Dialog>
   );
@@ -218,13 +260,18 @@ function Workers({ queue: { member_list: members, python_workers: workers } }: {
   );
 }
 
-function Policy({ policy, limit }: { policy: NonNullable<Queue['policy']>; limit: number | null }): ReactNode {
+function Settings({ queue, policy }: { queue: Queue; policy: NonNullable<Queue['policy']> }): ReactNode {
   const { format } = durations;
+  const limitOf = (limit: number | null) => (limit === null ? 'no limit' : number(limit));
   return (
-    <Card title="Retry policy">
+    <Card title="Settings">
       <Facts
         facts={[
-          ['Max running jobs', limit === null ? 'no limit' : number(limit)],
+          ['Max running jobs', limitOf(queue.max_running)],
+          [
+            'Max running jobs per key',
+            queue.is_ordered ? '1, because the queue is ordered' : limitOf(queue.max_running_per_key),
+          ],
           ['Max attempts', number(policy.max_attempts)],
           ['Lease', format(policy.lease_ms)],
           [
@@ -235,6 +282,11 @@ function Policy({ policy, limit }: { policy: NonNullable<Queue['policy']>; limit
           ],
           ['Max backoff', format(policy.max_backoff_ms)],
           ['Max retention hold', policy.max_hold_ms === null ? 'no limit' : format(policy.max_hold_ms)],
+          ['History', queue.history_ms === null ? 'none' : format(queue.history_ms)],
+          [
+            'Partitions',
+            queue.topic_details.map((row) => `${number(row.partitions)} in ${row.topic}`).join(', ') || 'none',
+          ],
         ]}
       />
     </Card>
@@ -254,9 +306,7 @@ export function QueuePage({ name }: { name: string }): ReactNode {
   return (
     <>
       <Head title={name} under={under} crumb={['Queues', '/console/queues']}>
-        {queue && may('alter_group_configs') && (
-          <Opener dialog={<LimitDialog name={name} limit={queue.max_running} />}>Limit</Opener>
-        )}
+        {queue && may('alter_group_configs') && <Opener dialog={<LimitDialog queue={queue} />}>Limit</Opener>}
         {queue && may('alter_group_configs') && (
           <Opener kind={queue.is_paused ? 'main' : undefined} dialog={<PauseDialog queue={queue} />}>
             {queue.is_paused ? 'Resume' : 'Pause'}
@@ -275,7 +325,7 @@ export function QueuePage({ name }: { name: string }): ReactNode {
             {queue.topic_details.length > 0 && <Jobs queue={queue} />}
             <div className="grid">
               <Workers queue={queue} />
-              {queue.policy && <Policy policy={queue.policy} limit={queue.max_running} />}
+              {queue.policy && <Settings queue={queue} policy={queue.policy} />}
             </div>
           </>
         )}

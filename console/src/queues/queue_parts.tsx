@@ -23,6 +23,7 @@ export interface Counts extends DeadLetters {
 
 export interface Backlog extends Counts {
   topic: string;
+  partitions: number;
   held_since: string | null;
 }
 
@@ -32,6 +33,8 @@ export interface QueueKind {
   is_paused: boolean;
   is_ordered: boolean;
   max_running: number | null;
+  max_running_per_key: number | null;
+  history_ms: Integer | null;
 }
 
 export interface Queue extends QueueKind {
@@ -49,7 +52,7 @@ export interface Queue extends QueueKind {
 
 export interface Job {
   id: Integer | null; // a dead letter that a client has written may have none
-  state: ListedState | 'completed' | 'cancelled';
+  state: ListedState | 'completed' | 'cancelled' | 'unknown';
   attempts: number | null;
   error: string | null;
   event_type: string | null;
@@ -88,7 +91,8 @@ export const invalidJobId = (text: string): string =>
 export const queueFlags = (queue: QueueKind): ReactNode => (
   <>
     {queue.is_paused && pill('paused', 'warn')} {queue.is_ordered && pill('ordered')}{' '}
-    {queue.max_running !== null && pill(`limit ${number(queue.max_running)}`, 'accent')}
+    {queue.max_running !== null && pill(`limit ${number(queue.max_running)}`, 'accent')}{' '}
+    {queue.max_running_per_key !== null && pill(`limit ${number(queue.max_running_per_key)} per key`, 'accent')}
   </>
 );
 
