@@ -93,7 +93,7 @@ function EraseDialog({
         {({ counts }) => (
           <p role="status">
             {totalOf(counts)
-              ? `Topic ${topic} loses ${describe(counts)}. Their jobs are cancelled. This cannot be undone.`
+              ? `Topic ${topic} loses ${describe(counts)}. Their jobs are cancelled, and lose their history. This cannot be undone.`
               : `No record of topic ${topic} matches any more.`}
           </p>
         )}

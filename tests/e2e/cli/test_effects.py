@@ -45,6 +45,27 @@ def queue(broker, topic, new_name):
     return name
 
 
+def test_the_preview_of_a_deletion_names_the_history(broker, topic, new_name):
+    name = new_name()
+    for history, is_kept in ("0", False), ("1 day", True):
+        sql(broker.dsn, f"SELECT pgcursus.configure_queue('{name}', topic => '{topic}', history => '{history}')")
+        for words in ("group", "delete", name), ("topic", "delete", topic), ("topic", "truncate", topic):
+            assert (f'Queue "{name}" loses its history' in succeed(broker, *words, "--dry-run")) == is_kept, words
+
+
+@pytest.mark.parametrize("command", ["group delete", "topic delete", "topic truncate"])
+def test_the_history_does_not_return_after_a_deletion(broker, topic, command):
+    subscribe = f"SELECT pgcursus.configure_queue('{topic}', topic => '{topic}', history => '1 day')"
+    sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'v'); {subscribe}")
+    sql(broker.dsn, f"SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('{topic}', '{topic}')")
+    assert "completed" in succeed(broker, "queue", "history", topic)
+    succeed(broker, *command.split(), topic)
+    if command == "topic delete":
+        succeed(broker, "topic", "create", topic)
+    sql(broker.dsn, subscribe)
+    assert "completed" not in succeed(broker, "queue", "history", topic)
+
+
 def test_altering_a_topic_says_how_many_records_it_deletes(broker, topic):
     sql(broker.dsn, f"SELECT pgcursus.publish_now('{topic}', 'k', 'v') FROM generate_series(1, 3)")
     policy = f"SELECT cleanup_policy FROM pgcursus.topics WHERE topic = '{topic}'"

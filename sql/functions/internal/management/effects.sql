@@ -15,10 +15,10 @@
 -- topic_deletion_effects: returns what deleting a topic destroys.
 --
 -- Arguments: _truncates  the topic is truncated instead, which keeps its schedules.
--- Returns:   kind  records, delayed, schedule, jobs, offsets or wal; name  of the schedule or group; count  of the records or jobs.
+-- Returns:   kind  records, delayed, schedule, jobs, history, offsets or wal; name  of the schedule or group; count  of the records or jobs.
 -- Errors:    PC001 topic_not_found {topic}.
 -- Tables:    topic_definitions, partition_states, delayed_records, schedule_definitions, group_definitions (read), and as job_effects(),
---            unrelayed_records() and the view current_log_ends.
+--            history_effects(), unrelayed_records() and the view current_log_ends.
 CREATE OR REPLACE FUNCTION pgcursus_internal.topic_deletion_effects(_topic text, _truncates boolean)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -49,6 +49,11 @@ BEGIN
   RETURN QUERY
   SELECT e.kind, e.name, e.count, e.message, false
     FROM group_definitions g, job_effects(g.name, _topic) e
+   WHERE g.registered AND g.selector = 'queue' AND _topic = ANY (g.topics)
+   ORDER BY g.name;
+  RETURN QUERY
+  SELECT e.*
+    FROM group_definitions g, history_effects(g, _topic) e
    WHERE g.registered AND g.selector = 'queue' AND _topic = ANY (g.topics)
    ORDER BY g.name;
   RETURN QUERY SELECT e.* FROM dead_job_effects(_found, partition_end(_found.log_id, 0)) e;
@@ -132,11 +137,11 @@ $$;
 
 -- group_deletion_effects: returns what deleting a group destroys or interrupts, and how its consumers can start again.
 --
--- Returns:   kind  workers, jobs, schedule or restart for a queue, and otherwise offsets, connector or restart;
+-- Returns:   kind  workers, jobs, history, schedule or restart for a queue, and otherwise offsets, connector or restart;
 --            name  of the group, schedule or connector; count  of the workers, jobs or partitions.
 -- Errors:    PC001 group_not_found {group}, group_in_use {group, reason}; as check_no_running_sink().
 -- Tables:    group_definitions, topic_definitions, schedule_definitions, queue_positions, delayed_records (read), and as
---            live_members(), count_python_workers(), job_effects() and offset_effects().
+--            live_members(), count_python_workers(), job_effects(), history_effects() and offset_effects().
 CREATE OR REPLACE FUNCTION pgcursus_internal.group_deletion_effects(_group text)
 RETURNS SETOF pgcursus_internal.effect
 LANGUAGE plpgsql STABLE SECURITY DEFINER
@@ -162,6 +167,7 @@ BEGIN
   _workers := (SELECT count(*) FROM live_members(_queue.group_id)) + count_python_workers(_group, _queue.topics);
   RETURN QUERY SELECT 'workers', _group, _workers, format('Queue "%s" has %s.', _group, counted(_workers, 'worker')), true WHERE _workers > 0;
   RETURN QUERY SELECT e.* FROM job_effects(_group, NULL) e;
+  RETURN QUERY SELECT e.* FROM history_effects(_queue, NULL) e;
   RETURN QUERY
   SELECT 'schedule', s.name COLLATE "default", NULL::bigint,
          format('Schedule "%s" continues to publish to topic "%s".', s.name, t.name) COLLATE "default", false
@@ -273,6 +279,24 @@ BEGIN
    WHERE b.topic = coalesce(_topic, b.topic) AND s.count > 0
    GROUP BY b.topic
    ORDER BY b.topic COLLATE "C";
+END
+$$;
+
+-- history_effects (private): returns the loss of a queue's history in a topic, or in all topics if _topic is NULL.
+--
+-- Tables:    as history_start().
+--
+-- The attempts are not counted. They can be millions, and each one that ends after a preview would stop the operation.
+CREATE OR REPLACE FUNCTION pgcursus_internal.history_effects(_queue pgcursus_internal.group_definitions, _topic text)
+RETURNS SETOF pgcursus_internal.effect
+LANGUAGE plpgsql STABLE
+AS $$
+BEGIN
+  RETURN QUERY
+  SELECT 'history', _queue.name COLLATE "default", NULL::bigint,
+         format('Queue "%s" loses its history of attempts and results%s.', _queue.name, ' in topic "' || _topic || '"') COLLATE "default",
+         false
+   WHERE history_start(_queue.group_id) IS NOT NULL;
 END
 $$;
 
