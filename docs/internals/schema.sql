@@ -44,7 +44,8 @@ CREATE TYPE commit_status AS ENUM (
 CREATE TYPE key_state AS ENUM (
   'active',
   'backoff',
-  'blocked'
+  'blocked',
+  'backlog'
 );
 
 CREATE TYPE kv_change_status AS ENUM (
@@ -1706,6 +1707,8 @@ CREATE TABLE queue_changes (
   order_key bytea,
   -- Keeps inserts from conflicting.
   id uuid NOT NULL DEFAULT gen_random_uuid(),
+  -- To be added to backlog_count of the position.
+  backlog_change integer NOT NULL DEFAULT 0,
   CONSTRAINT queue_changes_pkey PRIMARY KEY (log_id, partition, group_id, xid, id)
 ) WITH (vacuum_truncate=off, autovacuum_vacuum_scale_factor=0, autovacuum_vacuum_threshold=5000, autovacuum_vacuum_cost_delay=0, autovacuum_vacuum_insert_threshold=-1);
 
@@ -1776,6 +1779,7 @@ CREATE INDEX queue_deliveries_available ON queue_deliveries ((log_id + 0), (part
 CREATE INDEX queue_deliveries_leased ON queue_deliveries (log_id, partition, group_id, leased_until) WHERE isfinite(leased_until);
 CREATE INDEX queue_deliveries_order_key ON queue_deliveries (order_key, (
 CASE
+    WHEN is_blocked AND is_prefetched THEN 'backlog'::key_state
     WHEN is_blocked THEN 'blocked'::key_state
     WHEN available_at > '-infinity'::timestamp with time zone THEN 'backoff'::key_state
     ELSE 'active'::key_state
@@ -1848,6 +1852,8 @@ CREATE TABLE queue_positions (
   -- The order keys, in hexadecimal, that keyed_from has left behind, each with an offset below which it has no
   -- row.
   key_floors jsonb NOT NULL DEFAULT '{}'::jsonb,
+  -- The jobs whose key_state is backlog, for monitoring.
+  backlog_count bigint NOT NULL DEFAULT 0,
   -- The jobs of one key that may be active; 1 if is_ordered. NULL: any number.
   key_limit integer,
   -- Only the first unsettled job of a key may run.
@@ -3381,7 +3387,9 @@ CREATE TYPE pgcursus.job_details AS (
   -- NULL until the record is in the log.
   "offset" bigint,
   -- Dead jobs: as in the view dead_letters.
-  dead_letter_offset bigint
+  dead_letter_offset bigint,
+  -- When the running attempt began. Only describe_job() has it, and only with a history.
+  started_at timestamp with time zone
 );
 
 -- The result of job_status().

@@ -35,6 +35,9 @@ ALTER TYPE pgcursus.job_state ADD ATTRIBUTE result jsonb;
 COMMENT ON COLUMN pgcursus.job_state.result IS 'What a completed job has passed to acknowledge().';
 COMMENT ON COLUMN pgcursus.job_state.attempts IS 'Deliveries so far, including a running one. NULL for a completed job without a history.';
 
+ALTER TYPE pgcursus.job_details ADD ATTRIBUTE started_at timestamptz;
+COMMENT ON COLUMN pgcursus.job_details.started_at IS 'When the running attempt began. Only describe_job() has it, and only with a history.';
+
 ALTER TYPE pgcursus_internal.queue_settings ADD ATTRIBUTE history_ms bigint, ADD ATTRIBUTE max_running_per_key int;
 COMMENT ON COLUMN pgcursus_internal.queue_settings.history_ms IS 'share.history.ms.';
 COMMENT ON COLUMN pgcursus_internal.queue_settings.max_running_per_key IS 'share.max.running.jobs.per.key.';

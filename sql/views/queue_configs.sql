@@ -11,7 +11,7 @@
 --   paused               whether deliveries are suspended
 --   max_running          number of jobs that can be leased at once; NULL: no limit
 --   lost_topics          the topics in which it was deleted, and delivers nothing until configure_queue() or reset_offset() starts it again
---   history              how long ended attempts are kept
+--   history              how long ended attempts are kept; NULL if not set
 --   max_running_per_key  as max_running, for each key
 CREATE OR REPLACE VIEW pgcursus.queue_configs AS
 SELECT c."group", c.max_attempts, c.lease, c.backoff, c.max_backoff, c.max_hold, c.ordered, c.paused, c.max_running,

@@ -94,9 +94,6 @@ static int print_counts(const struct cli *cli, const struct erasure *options,
   int64_t records = api_integer(counts, "records"), delayed = api_integer(counts, "delayed"),
           letters = api_integer(counts, "dead_letters");
   if (records + delayed + letters == 0) {
-    cli_notice(cli,
-               "the counts omit the history of jobs, which an erasure deletes even if their "
-               "records are gone");
     return api_print_outcome(cli, counts, "No record of topic %s matches.", options->topic);
   }
   return api_print_outcome(cli, counts,
@@ -148,8 +145,8 @@ int cmd_topic_erase(struct cli *cli, int argc, char **argv) {
       .description =
           "Permanently deletes the records of TOPIC that meet all given conditions, with their "
           "jobs, history, dead letters, delayed records and snapshots, and prints the counts. The "
-          "other "
-          "records keep their offsets. It needs a key, --offsets, --since or --until. If a match "
+          "other records keep their offsets. It needs a key, --offsets, --since or --until. If a "
+          "match "
           "cannot be erased, as in tiered storage or an open transaction, it erases nothing.",
       .examples =
           "  pgcursus topic erase orders --key customer-7 --dry-run\n"

@@ -236,6 +236,9 @@ def compare_settings(declared: Settings, stored: Settings | None) -> list[Differ
         return [Difference("its settings are not stored", f"stored {values}")]
     if stored.max_backoff == max(DEFAULT_MAX_BACKOFF_SECONDS, stored.backoff or 0) and declared.max_backoff is None:
         stored = dataclasses.replace(stored, max_backoff=declared.with_defaults().max_backoff)  # it follows backoff
+    if stored.history is None:  # it was never set, so the queue has none until store() sets the default
+        stored = dataclasses.replace(stored, history=0)
+        declared = dataclasses.replace(declared, history=declared.with_defaults().history)
     differences = []
     for name, declared_value in vars(declared).items():
         wanted = show(getattr(declared.with_defaults(), name))
@@ -316,7 +319,7 @@ def store_settings(db: Database, queue: Queue, stored: StoredQueue) -> None:
     if max_attempts is None and stored.settings is None:
         max_attempts = DEFAULT_MAX_ATTEMPTS
     history = queue.history
-    if history is None and stored.settings is None:
+    if history is None and (stored.settings is None or stored.settings.history is None):
         history = DEFAULT_HISTORY_SECONDS
     retries = [max_attempts, interval(queue.backoff), interval(queue.max_backoff)]
     limits = [queue.ordered, queue.max_running, queue.max_running_per_key]

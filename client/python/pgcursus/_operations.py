@@ -171,7 +171,8 @@ JOB_COLUMNS = f"""
     extract(epoch FROM j.timestamp) AS timestamp, extract(epoch FROM j.failed_at) AS failed_at,
     encode(substr(j.key, 1, {MAX_VALUE_BYTES}), 'hex') AS key,
     encode(substr(j.payload, 1, {MAX_VALUE_BYTES}), 'hex') AS payload,
-    j.payload_bytes, j.headers, j.metadata, j.partition, j.offset, j.dead_letter_offset"""
+    j.payload_bytes, j.headers, j.metadata, j.partition, j.offset, j.dead_letter_offset,
+    extract(epoch FROM j.started_at) AS started_at"""
 JOB = f"SELECT {JOB_COLUMNS} FROM pgcursus.describe_job(%s, %s, %s) j"
 PAYLOAD = "SELECT payload FROM pgcursus.describe_job(%s, %s, %s)"
 PAGE = f"""
@@ -202,11 +203,12 @@ class JobDetails:
     partition: int | None
     offset: int | None
     dead_letter_offset: int | None
+    started_at: datetime | None  # of the running attempt
 
     @classmethod
     def of(cls, row: dict[str, Any]) -> "JobDetails":
         """Converts JOB_COLUMNS."""
-        for name in "until", "timestamp", "failed_at":
+        for name in "until", "timestamp", "failed_at", "started_at":
             row[name] = time_of(row[name])
         for name in "key", "payload":
             if row[name] is not None:

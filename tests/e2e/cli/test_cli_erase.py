@@ -46,16 +46,16 @@ def test_a_key_is_counted_and_erased_with_its_copies(broker, topic):
     assert offsets(broker.dsn, topic) == [0, 1, 2, 3]
     assert erase(broker, topic, "--key", "ann") == f"Erased {counts}"
     assert offsets(broker.dsn, topic) == [1, 3]
-    assert erase(broker, topic, "--key", "ann", "-q") == f"No record of topic {topic} matches.\n"
+    assert erase(broker, topic, "--key", "ann") == f"No record of topic {topic} matches.\n"
 
 
-def test_the_history_of_a_key_is_erased_although_no_record_is_counted(broker, topic):
+def test_the_history_of_a_key_is_counted_and_erased_although_its_record_is_gone(broker, topic):
     publish(broker.dsn, topic, "ann", "bob")
     sql(broker.dsn, f"SELECT pgcursus.configure_queue('{topic}', topic => '{topic}', history => '1 day')")
     sql(broker.dsn, f"SELECT pgcursus.acknowledge(receipt) FROM pgcursus.take('{topic}', '{topic}', 2)")
     assert run(broker, "topic", "trim", topic, "-p", 0, "--before", 2)[0] == 0
     for words, kept in (["--dry-run"], ["bob", "ann"]), ([], ["bob"]):
-        assert "the counts omit the history" in erase(broker, topic, "--key", "ann", *words)
+        assert "No record" not in erase(broker, topic, "--key", "ann", *words)
         attempts = run(broker, "queue", "history", topic, "--json")[1].splitlines()
         assert [json.loads(line)["key"] for line in attempts] == kept
 

@@ -125,8 +125,9 @@ def test_the_functions_that_0_6_has_kept_are_dropped_once_nothing_depends_on_the
         "view public.own_view depends on function pgcursus.records_0_5(",
         "function public.configure() depends on function pgcursus.configure_queue_0_5(",
     )
-    sql(dsn, CREATE_VIEW + CREATE_FUNCTION)  # the changelog's step
+    sql(dsn, DROP_BOTH)  # the changelog's step
     upgrade(dsn, way)
+    sql(dsn, CREATE_VIEW + CREATE_FUNCTION)
     sql(dsn, "TABLE public.own_view; SELECT public.configure()")
 
 

@@ -188,6 +188,12 @@ def test_a_new_queue_has_seven_days_of_history_and_keeps_what_is_stored(db):
     assert stored_value(db, "history") == datetime.timedelta(0)
 
 
+def test_a_queue_whose_history_was_never_set_gets_the_default(db):
+    db.execute("SELECT pgcursus.create_topic('new'), pgcursus.configure_queue('new', 12, topic => 'new')")
+    assert create_queue(db) == ["changed history from 0 to 604800"]
+    assert stored_value(db, "history") == datetime.timedelta(days=7)
+
+
 def test_store_result_is_refused_without_a_history(db):
     def create(**settings):
         declared = pgcursus.Queue("new", **settings)

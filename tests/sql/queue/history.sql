@@ -20,10 +20,11 @@ CREATE FUNCTION pg_temp.stored(_queue text) RETURNS bigint LANGUAGE sql AS $$
 $$;
 
 SELECT pg_temp.queue('q', 'a1 b1 c1 d1 _1'), configure_queue('plain', topic => 'q') \g /dev/null
-SELECT is((SELECT string_agg(history::text, ' ' ORDER BY "group") FROM queue_configs), '00:00:00 7 days', 'the_setting_reads_back');
+SELECT is((SELECT array_agg(history ORDER BY "group") FROM queue_configs), ARRAY[NULL, interval '7 days'], 'the_setting_reads_back');
 SELECT throws_ok(format('SELECT configure_queue(''q'', history => %L)', h), '22023', NULL, 'rejects_' || h) FROM unnest('{-1 s,11 years}'::text[]) h;
 
 SELECT pg_temp.take('q', 'q'), pg_temp.take('plain', 'q') \g /dev/null
+SELECT is((describe_job('q', 'q', pg_temp.id('a1'))).started_at, clock_timestamp(), 'a_running_attempt_has_its_start');
 SELECT retry(pg_temp.receipt('q', 'a1'), '0', 'first'), reject(pg_temp.receipt('q', 'b1'), 'never'), release(pg_temp.receipt('q', 'c1')),
        postpone(pg_temp.receipt('q', 'd1'), '1 h'), extend('2 h', pg_temp.receipt('q', '_1')) \g /dev/null
 SELECT is(pg_temp.history('q', 'a1 b1 c1 d1 _1'), '1/failed/first, 1/failed/never, -, -, -', 'only_an_attempt_that_ends_has_a_row');
@@ -84,7 +85,8 @@ SELECT erase('erased', offsets => '{2}') \g /dev/null
 SELECT is(pg_temp.history('erased', 'h1 h2'), '-, 1/completed', 'an_erased_offset_has_none');
 SELECT acknowledge(pg_temp.receipt('erased', 'j1'), result => '7'), pg_temp.delete_records('erased', 6), pg_temp.run_steps('expire_job_states()') \g /dev/null
 SELECT is((SELECT (state, result)::text FROM job_status('erased', 'erased', pg_temp.id('j1'))), '(completed,7)', 'a_result_outlives_the_record');
-SELECT erase('erased', key => 'h'), erase('erased', until => now() - interval '1 day') \g /dev/null
+SELECT is((SELECT records FROM erase('erased', key => 'h', preview => p)), 1::bigint, 'a_job_that_has_only_a_history_is_counted') FROM unnest('{t,f}'::boolean[]) p;
+SELECT erase('erased', until => now() - interval '1 day') \g /dev/null
 SELECT is(pg_temp.history('erased', 'h2 i1'), '-, 1/completed', 'erasure_reaches_a_history_without_records');
 SELECT erase('erased', since => now() - interval '1 day') \g /dev/null
 SELECT is(pg_temp.stored('erased'), 0::bigint, 'also_by_time');

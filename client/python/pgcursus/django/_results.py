@@ -65,14 +65,15 @@ def update(result: JobResult, **fields: Any) -> None:
 def stored_result(task: Any, arguments: dict[str, Any], history: JobHistory) -> JobResult:
     job = history.job
     runs = [attempt for attempt in history.attempts if attempt.started_at is not None]
+    starts = [start for start in (*(run.started_at for run in runs), job.started_at) if start is not None]
     result = new_result(
         task,
         job.id,
         arguments,
         status=_STATUSES[job.state],
         enqueued_at=_local(_enqueued_at(history)),
-        started_at=_local(runs[0].started_at) if runs else None,
-        last_attempted_at=_local(runs[-1].started_at) if runs else None,
+        started_at=_local(starts[0]) if starts else None,
+        last_attempted_at=_local(starts[-1]) if starts else None,
         errors=_errors(history),
         worker_ids=[""] * _count_attempts(history, runs),  # Django counts the attempts by this list
     )

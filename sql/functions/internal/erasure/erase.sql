@@ -249,7 +249,7 @@ $$;
 
 -- erase_from_topic (private): erases the selected records of one topic's log, and their copies in its queues and sinks.
 --
--- Returns:   the records that the view records shows, and those that only the queues still have.
+-- Returns:   the records that the view records shows, and those that only the queues or their histories still have.
 -- Errors:    as find_erased_batches().
 -- Tables:    partition_states (locked), and as find_erased_copies(), erase_jobs(), erase_outcomes_of_letters(), erase_sink_errors(),
 --            erase_from_rows() and erase_job_history().
@@ -260,7 +260,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _count   bigint := 0::bigint;
+  _count   bigint := (SELECT count(*) FROM (SELECT FROM find_erased_attempts(_erasure) a GROUP BY a.job_id HAVING bool_and(a.is_last_trace)) j);
   _batches erased_batch[];
   _found   record;
   _copied  bigint[];

@@ -120,32 +120,15 @@ BEGIN
 END
 $$;
 
--- erase_job_history: deletes the attempts of the selected records from the history of all queues, even if the records are gone.
+-- erase_job_history: deletes the attempts of the selected records from the history of all queues.
 --
--- Tables:    job_history (written), partition_states (read).
---
--- Without a record, its timestamp counts instead of its append time, as in is_erased_copy().
+-- Tables:    job_history (written), and as find_erased_attempts().
 CREATE OR REPLACE FUNCTION pgcursus_internal.erase_job_history(_erasure pgcursus_internal.erasure)
 RETURNS void
 LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _starts CONSTANT bigint[] := ARRAY(SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _erasure.log_id ORDER BY p.partition);
 BEGIN
-  DELETE FROM job_history d
-   WHERE d.ctid = ANY (ARRAY(
-           SELECT h.ctid
-             FROM ((SELECT k.ctid, k.partition, k.record_offset, k.created_at
-                      FROM job_history k
-                     WHERE k.log_id = _erasure.log_id AND k.key_label = key_label_of(_erasure.key) AND k.key = _erasure.key
-                     ORDER BY k.ended_at)  -- selects the index
-                    UNION ALL
-                   SELECT a.ctid, a.partition, a.record_offset, a.created_at
-                     FROM job_history a
-                    WHERE a.log_id = _erasure.log_id AND _erasure.key IS NULL) h
-            WHERE is_whole_key(_erasure)
-               OR coalesce(_erasure.scopes[h.partition + 1] @> h.record_offset, NOT _erasure.is_by_offset)
-                  AND (h.record_offset >= _starts[h.partition + 1] OR _erasure.period @> h.created_at)));
+  DELETE FROM job_history h WHERE h.ctid = ANY (ARRAY(SELECT a.row_id FROM find_erased_attempts(_erasure) a));
 END
 $$;
 

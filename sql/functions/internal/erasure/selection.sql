@@ -186,6 +186,37 @@ AS $$
      AND is_erased_copy(_erasure, r.partition, r.record_offset, r.key, r.payload, record_timestamp(r.unix_ms))
 $$;
 
+-- find_erased_attempts: the attempts of the selected records in the history of all queues, even if the records are gone.
+--
+-- Returns:   row_id  the row's ctid; is_last_trace  the job has neither its record nor a copy.
+-- Tables:    job_history, partition_states, job_copies (read).
+--
+-- Without a record, its timestamp counts instead of its append time, as in is_erased_copy().
+CREATE OR REPLACE FUNCTION pgcursus_internal.find_erased_attempts(_erasure pgcursus_internal.erasure)
+RETURNS TABLE (row_id tid, job_id bigint, is_last_trace boolean)
+LANGUAGE plpgsql STABLE
+AS $$
+DECLARE
+  _starts CONSTANT bigint[] := ARRAY(SELECT p.earliest_offset FROM partition_states p WHERE p.log_id = _erasure.log_id ORDER BY p.partition);
+BEGIN
+  RETURN QUERY
+  SELECT h.ctid, h.job_id,
+         h.record_offset < _starts[h.partition + 1]
+           AND NOT EXISTS (SELECT FROM job_copies c
+                            WHERE (c.log_id, c.partition, c.group_id, c.record_offset) = (_erasure.log_id, h.partition, h.group_id, h.record_offset)
+                           OFFSET 0)
+    FROM ((SELECT k.ctid, k.*
+             FROM job_history k
+            WHERE k.log_id = _erasure.log_id AND k.key_label = key_label_of(_erasure.key) AND k.key = _erasure.key
+            ORDER BY k.ended_at)  -- selects the index
+           UNION ALL
+          SELECT a.ctid, a.* FROM job_history a WHERE a.log_id = _erasure.log_id AND _erasure.key IS NULL) h
+   WHERE is_whole_key(_erasure)
+      OR coalesce(_erasure.scopes[h.partition + 1] @> h.record_offset, NOT _erasure.is_by_offset)
+         AND (h.record_offset >= _starts[h.partition + 1] OR _erasure.period @> h.created_at);
+END
+$$;
+
 -- is_erased_copy (private): tests whether a job's copy or a dead letter is that of a selected record.
 --
 -- Arguments: _partition, _offset  of its record; NULL: unknown; _key, _payload, _timestamp  of the copy.

@@ -149,7 +149,8 @@ AS $$
          justify_hours(interval '1 millisecond' * coalesce(
            p.max_hold_ms, (SELECT min(hold_limit_ms(g, t)) FROM group_definitions g JOIN topic_definitions t ON t.name = ANY (g.topics)
                             WHERE g.name = n.name AND g.registered))),
-         p.is_ordered, p.is_paused, p.max_running, justify_hours(coalesce(p.history_ms, 0) * interval '1 millisecond'),
+         p.is_ordered, p.is_paused, p.max_running,
+         (SELECT justify_hours((c.configs ->> 'share.history.ms')::bigint * interval '1 millisecond') FROM group_configs c WHERE c.group_name = n.name),
          p.max_running_per_key
     FROM (SELECT g.name FROM group_definitions g WHERE g.registered AND g.selector = 'queue'
            UNION

@@ -162,7 +162,7 @@ RETURNS pgcursus.job_details
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT ROW(_id, _state, _event_type, _attempts, _error, _until, _timestamp, _failed_at, _key,
-             _payload, _payload_bytes, _headers, _metadata, _partition, _offset, _dead_letter_offset)::pgcursus.job_details
+             _payload, _payload_bytes, _headers, _metadata, _partition, _offset, _dead_letter_offset, NULL)::pgcursus.job_details
 $$;
 
 -- scan_deliveries (private): a step of page_of_jobs() through the jobs that have a row in queue_deliveries.

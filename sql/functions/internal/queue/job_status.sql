@@ -169,7 +169,9 @@ BEGIN
        AND (d.has_copy OR _state."offset" >= p.earliest_offset);
   END IF;
 
-  IF _state.state = 'dead' THEN  -- the dead letter can outlive the record
+  IF _state.state = 'running' THEN
+    _job.started_at := (SELECT d.leased_at FROM delivery_at(_group.group_id, _log_id, _state.partition, _state."offset") d);
+  ELSIF _state.state = 'dead' THEN  -- the dead letter can outlive the record
     _letter := (SELECT find_dead_job(_group.name, t, _id, o.letter_from)
                   FROM job_outcomes o, topic_definitions t
                  WHERE o.log_id = _log_id AND o.job_id = _id AND o.group_id = _group.group_id AND t.name = _letters);

@@ -239,6 +239,7 @@ def test_the_attempts_of_a_result_include_the_running_one_and_those_before_a_red
         with pytest.raises(pgcursus.PermanentError):
             run_jobs()
         assert (calls[-1].status, calls[-1].attempts, calls[-1].finished_at) == ("RUNNING", attempts, None)
+        assert (calls[-1].started_at < calls[-1].last_attempted_at) == (attempts > 1)
         result.refresh()
         assert (result.status, result.attempts) == ("FAILED", attempts) and result.finished_at is not None
         assert [error.exception_class for error in result.errors] == [pgcursus.PermanentError] * attempts
