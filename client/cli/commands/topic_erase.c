@@ -146,8 +146,7 @@ int cmd_topic_erase(struct cli *cli, int argc, char **argv) {
           "Permanently deletes the records of TOPIC that meet all given conditions, with their "
           "jobs, history, dead letters, delayed records and snapshots, and prints the counts. The "
           "other records keep their offsets. It needs a key, --offsets, --since or --until. If a "
-          "match "
-          "cannot be erased, as in tiered storage or an open transaction, it erases nothing.",
+          "match cannot be erased, as in tiered storage or an open transaction, it erases nothing.",
       .examples =
           "  pgcursus topic erase orders --key customer-7 --dry-run\n"
           "  pgcursus topic erase orders -p 0 --offsets 3,5,10-20\n"
