@@ -59,6 +59,11 @@ SELECT publish_batch_now('failing', array_agg(n::text), array_agg(n::text)) FROM
 SELECT pg_temp.cost('failing') \g /dev/null
 SELECT cmp_ok(pg_temp.cost('failing'), '<=', 2 * :small, 'or_the_retries_that_wait_for_a_slot');
 
+SELECT configure_queue('stuck', max_running_per_key => -1), count(*) FROM take('stuck', 'stuck', 1) \g /dev/null
+SELECT cmp_ok((SELECT count(*) FROM queue_deliveries JOIN topic_definitions t USING (log_id) WHERE t.name = 'stuck'), '<', 11000::bigint,
+              'removing_the_limit_releases_a_backlog_in_steps');
+SELECT cmp_ok((SELECT count(*) FROM generate_series(1, 3) n, take('stuck', 'stuck', 5000 + 0 * n)), '>', 11000::bigint, 'although_no_job_ends');
+
 SELECT is_empty('SELECT * FROM queue_violations()');
 SELECT * FROM finish();
 ROLLBACK;

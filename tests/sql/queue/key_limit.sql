@@ -48,6 +48,13 @@ SELECT is(pg_temp.take('both'), 'c1', 'ordered_overrides_it');
 SELECT retry(pg_temp.receipt('both', 'c1'), '1 h'), pg_temp.take('both'), configure_queue('both', ordered => false) \g /dev/null
 SELECT is(pg_temp.take('both'), 'c2 c3', 'until_that_is_switched_off');
 
+-- Short steps, in which a backlog is released.
+CREATE OR REPLACE FUNCTION pgcursus_internal.keyed_step_jobs() RETURNS int IMMUTABLE RETURN 2;
+SELECT pg_temp.queue('steps', 1, 'h1 i1 h2 i2 h3 i3 h4 i4 h5 h6 h7'), pg_temp.take('steps'), configure_queue('steps', max_running_per_key => 3) \g /dev/null
+SELECT is((SELECT trim(string_agg(pg_temp.take(left('steps', 5 + 0 * n)), ' ')) FROM generate_series(1, 3) n), 'h2 i2 h3 i3', 'a_higher_limit_is_reached');
+SELECT configure_queue('steps', max_running_per_key => -1) \g /dev/null
+SELECT is((SELECT string_agg(pg_temp.take(left('steps', 5 + 0 * n)), ', ') FROM generate_series(1, 4) n), 'h4 i4, h5 h6, h7, ', 'and_so_is_the_end');
+
 SELECT pg_temp.queue('turns', 1, 'd1 d2 d3 d4 e1 e2 f1') \g /dev/null
 SELECT is((SELECT string_agg(n || left('', pg_temp.acknowledge('turns', n) - 1), ' ')
              FROM generate_series(1, 7) i, pg_temp.take('turns', 'turns', 1 + 0 * i) n),

@@ -422,7 +422,7 @@ BEGIN
     _new := start_round(_new, _work.end_offset);
   END LOOP;
 
-  IF room = 0 AND _policy.window_batch IS NOT NULL THEN  -- the delivery is full, so more jobs may be waiting
+  IF room = 0 AND _policy.window_batch IS NOT NULL AND _new.keyed_from IS NULL THEN  -- the delivery is full, so more jobs may be waiting
     _new := open_window(_new, _work.end_offset, _policy.window_batch);
   END IF;
   IF isempty(_new.prefetched_offsets) THEN
@@ -519,15 +519,16 @@ $$;
 -- Returns:   the new position, which the caller must store.
 -- Tables:    as drop_from_delivery().
 --
--- DeleteRecords is how an administrator purges a queue. A job that a worker has locked stays for the next call. The
--- caller holds lock_queue_partition().
+-- DeleteRecords is how an administrator purges a queue. A job that a worker has locked stays for the next call, as does
+-- the rest of a long backlog. The caller holds lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.skip_deleted_jobs(_position pgcursus_internal.queue_positions, _earliest bigint)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _deleted CONSTANT bigint[] := ARRAY(SELECT d.first_offset FROM deliveries_within(_position) d
-                                       WHERE d.is_prefetched AND d.first_offset < _earliest);
+                                       WHERE d.is_prefetched AND d.first_offset < _earliest
+                                       LIMIT keyed_step_jobs());
   _first   bigint := CASE WHEN _position.next_offset < _earliest THEN _position.next_offset END;
   _row     queue_deliveries;
 BEGIN

@@ -162,7 +162,8 @@ BEGIN
   _position.backoff_ends := _position.backoff_ends + _changes.backoff_ends;
   _position.backlog_count := _position.backlog_count + _changes.backlog_change;
   IF _changes.order_keys IS NOT NULL AND _position.keyed_from IS NOT NULL THEN
-    RETURN mark_blocked_jobs(_position, _changes.order_keys);
+    -- Without a limit, change_key_limit() releases the jobs, and a key needs only one that is not blocked.
+    RETURN mark_blocked_jobs(_position, _changes.order_keys, CASE WHEN _position.key_limit IS NULL THEN 0 ELSE keyed_step_jobs() END);
   END IF;
   RETURN _position;
 END

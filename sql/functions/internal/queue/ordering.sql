@@ -109,36 +109,42 @@ AS $$
   SELECT CASE WHEN _position.is_ordered THEN '{active,backoff,blocked,backlog}'::pgcursus_internal.key_state[] ELSE '{active}' END
 $$;
 
--- mark_blocked_jobs: marks all jobs but the first key_limit of some keys as blocked, or none if there is no limit.
+-- mark_blocked_jobs: marks all jobs but the first key_limit of some keys as blocked. Without a limit, it only unblocks jobs.
 --
--- Arguments: _position  the queue's position, with a keyed_from; _keys  order keys, which may repeat.
+-- Arguments: _position  the queue's position, with a keyed_from; _keys  order keys, which may repeat;
+--            _max_jobs  how many it may unblock, but at least one of each key.
 -- Returns:   the new position, which the caller must store.
 -- Tables:    queue_deliveries, queue_changes (written).
 --
 -- It reads only the unmarked jobs of a key and the first marked ones. Unless the queue is ordered, leased jobs come first, and
--- then the other active ones. If a job is locked, for example by a cancellation that may roll back, its key is left for the
--- next call. The caller holds lock_queue_partition().
-CREATE OR REPLACE FUNCTION pgcursus_internal.mark_blocked_jobs(_position pgcursus_internal.queue_positions, _keys bytea[])
+-- then the other active ones. A key is left for the next call if _max_jobs was too few, or if a job is locked, for example by a
+-- cancellation that may roll back. The caller holds lock_queue_partition().
+CREATE OR REPLACE FUNCTION pgcursus_internal.mark_blocked_jobs(
+  _position pgcursus_internal.queue_positions, _keys bytea[], _max_jobs int)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
 #print_strict_params off
 DECLARE
-  _states CONSTANT key_state[] := CASE WHEN _position.is_ordered THEN counted_states(_position)
-                                       WHEN _position.key_limit IS NULL THEN '{blocked,backlog}' ELSE '{active,blocked,backlog}' END;
-  _result record;
+  _states   CONSTANT key_state[] := CASE WHEN _position.is_ordered THEN counted_states(_position)
+                                         WHEN _position.key_limit IS NULL THEN '{blocked,backlog}' ELSE '{active,blocked,backlog}' END;
+  _distinct CONSTANT bytea[] := ARRAY(SELECT DISTINCT unnest(_keys));
+  _per_key  CONSTANT int := least(_position.key_limit, greatest(_max_jobs / nullif(cardinality(_distinct), 0), 1));
+  _result   record;
 BEGIN
-  WITH keys AS MATERIALIZED (
-    SELECT DISTINCT k.order_key FROM unnest(_keys) AS k (order_key)
+  WITH keys AS (
+    SELECT unnest(_distinct) AS order_key
   ), jobs AS MATERIALIZED (  -- room: how many jobs of the row may be active
     SELECT k.order_key, j.*
       FROM keys k
      CROSS JOIN LATERAL (
-        SELECT d.*, s.state, least(d.job_count, _position.key_limit + d.job_count - sum(d.job_count) OVER line)::bigint AS room
+        SELECT d.*, s.state,
+               (d.job_count + least(0, _position.key_limit - sum(d.job_count) OVER line,
+                                    _per_key - sum(d.job_count) FILTER (WHERE s.state IN ('blocked', 'backlog')) OVER line))::bigint AS room
           FROM unnest(_states) AS s (state)
          CROSS JOIN LATERAL (SELECT o.*, count_offsets(o.offsets) AS job_count
                                FROM deliveries_of_key(_position, k.order_key, s.state, _position.next_offset) o
-                              LIMIT CASE WHEN s.state IN ('blocked', 'backlog') THEN _position.key_limit END) d
+                              LIMIT CASE WHEN s.state IN ('blocked', 'backlog') THEN _per_key END) d
         WINDOW line AS (ORDER BY CASE WHEN NOT _position.is_ordered THEN (s.state <> 'active', d.leased_until IS NULL) END, d.first_offset
                         ROWS UNBOUNDED PRECEDING)) j
   ), wrong AS MATERIALIZED (
@@ -164,9 +170,9 @@ BEGIN
     RETURNING d.offsets, d.is_blocked, d.is_prefetched, d.available_at
   ), left_over AS (  -- a job in a backoff leaves its place to the next one, unless the queue is ordered
     INSERT INTO queue_changes (log_id, partition, group_id, order_key)
-    SELECT _position.log_id, _position.partition, _position.group_id, c.order_key
+    SELECT DISTINCT _position.log_id, _position.partition, _position.group_id, c.order_key
       FROM changes c
-     WHERE c.first_offset IS NULL OR (c.available_at > '-infinity' AND NOT _position.is_ordered)
+     WHERE c.first_offset IS NULL OR _per_key < _position.key_limit OR (c.available_at > '-infinity' AND NOT _position.is_ordered)
   )
   SELECT coalesce(range_agg(u.offsets) FILTER (WHERE u.is_prefetched), '{}') AS prefetched_offsets,
          coalesce(range_agg(u.span) FILTER (WHERE NOT u.is_prefetched AND u.available_at = '-infinity'), '{}') AS returned_offsets,
@@ -189,6 +195,12 @@ BEGIN
   RETURN _position;
 END
 $$;
+
+-- keyed_step_jobs: the most jobs whose marks one step changes, which takes about a fifth of a second. A backlog can have millions.
+CREATE OR REPLACE FUNCTION pgcursus_internal.keyed_step_jobs()
+RETURNS int
+LANGUAGE sql IMMUTABLE
+RETURN 10000;
 
 -- order_key_of: returns the value that the jobs of one key share in a keyed queue's partition.
 --
@@ -233,13 +245,16 @@ $$;
 -- Returns:   the new position. If rows are locked or too many, another call is needed: a keyed queue is then not yet is_keyed,
 --            and any other still has a keyed_from.
 -- Tables:    as add_order_keys() and mark_blocked_jobs().
+--
+-- After the limit has been removed, the blocked jobs are released in steps, whenever the last step's have been delivered.
 CREATE OR REPLACE FUNCTION pgcursus_internal.change_key_limit(_position pgcursus_internal.queue_positions, _policy pgcursus_internal.queue_settings)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _keys bytea[];
-  _key  record;
+  _had_limit CONSTANT boolean := _position.key_limit IS NOT NULL;
+  _keys      bytea[];
+  _key       record;
 BEGIN
   _position.key_limit := key_limit_of(_policy);
   _position.is_ordered := _policy.is_ordered;
@@ -255,17 +270,19 @@ BEGIN
       _position := with_key_floor(_position, _key.order_key, _key.first_offset);
       _keys := array_append(_keys, _key.order_key);
     END LOOP;
-    RETURN apply_queue_changes(mark_blocked_jobs(_position, _keys));
+    RETURN apply_queue_changes(mark_blocked_jobs(_position, _keys, keyed_step_jobs()));
   END IF;
 
   _position.is_keyed := false;
-  _position := mark_blocked_jobs(_position, ARRAY(SELECT d.order_key FROM deliveries_within(_position) d WHERE d.is_blocked));
-  _position := start_round(_position, _position.next_offset);
-  IF NOT EXISTS (SELECT FROM deliveries_within(_position) d WHERE d.is_blocked) THEN
-    _position.keyed_from := NULL;
-    _position.key_floors := '{}';
+  IF _had_limit OR (isempty(_position.prefetched_offsets) AND isempty(_position.returned_offsets)) THEN
+    _keys := ARRAY(SELECT d.order_key FROM deliveries_within(_position, _backlog_rows => 1) d WHERE d.is_blocked);
+    _position := mark_blocked_jobs(_position, _keys, keyed_step_jobs());
+    IF NOT EXISTS (SELECT FROM deliveries_within(_position) d WHERE d.is_blocked) THEN
+      _position.keyed_from := NULL;
+      _position.key_floors := '{}';
+    END IF;
   END IF;
-  RETURN _position;
+  RETURN start_round(_position, _position.next_offset);
 END
 $$;
 
@@ -280,10 +297,9 @@ RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
-  _max_rows CONSTANT int := 10000;  -- about a fifth of a second
-  _due      CONSTANT tstzmultirange := _position.backoff_ends * multirange(tstzrange(NULL, clock_timestamp(), '(]'));
-  _keys     bytea[];
-  _key      record;
+  _due  CONSTANT tstzmultirange := _position.backoff_ends * multirange(tstzrange(NULL, clock_timestamp(), '(]'));
+  _keys bytea[];
+  _key  record;
 BEGIN
   FOR _key IN
     WITH blocked AS (
@@ -295,7 +311,7 @@ BEGIN
                           AND o.available_at = b.available_at
                           FOR UPDATE SKIP LOCKED)
                  FROM backoffs_in(_position, _due) b
-                LIMIT _max_rows))
+                LIMIT keyed_step_jobs()))
       RETURNING d.order_key, d.first_offset
     )
     SELECT b.order_key, min(b.first_offset) AS first_offset FROM blocked b GROUP BY 1 ORDER BY 2
@@ -304,7 +320,7 @@ BEGIN
     _keys := array_append(_keys, _key.order_key);
   END LOOP;
   _position.backoff_ends := trim_backoff_ends(_position);
-  RETURN mark_blocked_jobs(_position, _keys);
+  RETURN mark_blocked_jobs(_position, _keys, keyed_step_jobs());
 END
 $$;
 
