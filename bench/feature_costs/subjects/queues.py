@@ -58,6 +58,27 @@ def sql(site: Installation, size: int) -> Pair:
     return Work(call, site.application_cpu), job_table(site, size)
 
 
+@row("a job with a history", "SQL", SIZES, "jobs", targets=dict.fromkeys(SIZES, 1.15))
+def with_history(site: Installation, size: int) -> Pair:
+    """A call publishes jobs with distinct keys, takes them and acknowledges them."""
+
+    def work(history: str, name: str) -> Work:
+        topic = site.create_topic()
+        site.execute(f"SELECT pgcursus.configure_queue('{topic}', topic => '{topic}', history => '{history}')")
+        publish = f"""SELECT pgcursus.publish_batch_now('{topic}', array_agg(md5(%(n)s || ' ' || i)), array_agg(repeat('x', 100)))
+                        FROM generate_series(1, {size}) i"""
+
+        def call(n: int) -> Rows:
+            site.execute(publish, n=str(n))
+            jobs = site.execute(f"SELECT receipt, payload FROM pgcursus.take('{topic}', '{topic}', {size})")
+            site.execute("SELECT pgcursus.acknowledge(VARIADIC %(all)b::text[])", all=[receipt for receipt, _ in jobs])
+            return [payload for _, payload in jobs]
+
+        return Work(call, site.application_cpu, name=name)
+
+    return work("7 days", "with a history"), work("0", "without a history")
+
+
 @row("take and acknowledge", "REST", SIZES, "jobs")
 def rest(site: Installation, size: int) -> Pair:
     topic = backlog(site, size)
