@@ -2,8 +2,8 @@
 --
 -- Problem
 --   An application asks for the state of a job that it has published. A status row for every job would add a write to
---   each acknowledgement, so a completed job leaves no row. The state must be derived from the place where the job is,
---   and the job may move during the lookup.
+--   each acknowledgement, so a completed job leaves no row unless its queue has a history. The state must be derived from the
+--   place where the job is, and the job may move during the lookup.
 --
 -- Design
 --   find_job() locates the record, and then consults the job's row of queue_deliveries (delivery_at()), job_outcomes
@@ -41,8 +41,8 @@ $$;
 -- Tables:    job_outcomes, queue_positions, queue_deliveries, job_copies (read), and as locate_record(),
 --            visible_offsets() and last_attempt().
 --
--- Without a history, an acknowledgement leaves no row, so a job is completed only if every other way past the position is ruled out. It is
--- STABLE, so its statements share a snapshot.
+-- Without a history, an acknowledgement leaves no row, so a job is completed only if every other way past the position is ruled
+-- out. It is STABLE, so its statements share a snapshot.
 CREATE OR REPLACE FUNCTION pgcursus_internal.find_job(_group_id bigint, _log_id bigint, _id bigint)
 RETURNS pgcursus.job_state
 LANGUAGE plpgsql STABLE
