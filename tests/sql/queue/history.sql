@@ -90,6 +90,10 @@ SELECT erase('erased', until => now() - interval '1 day') \g /dev/null
 SELECT is(pg_temp.history('erased', 'h2 i1'), '-, 1/completed', 'erasure_reaches_a_history_without_records');
 SELECT erase('erased', since => now() - interval '1 day') \g /dev/null
 SELECT is(pg_temp.stored('erased'), 0::bigint, 'also_by_time');
+SELECT publish_now('erased', 'k', 'alone in its batch') \g /dev/null
+SELECT receipt AS alone FROM take('erased', 'erased') \gset
+SELECT erase('erased', key => 'k'), acknowledge(:'alone', result => '"secret"') \g /dev/null
+SELECT is(pg_temp.stored('erased'), 0::bigint, 'nor_has_a_running_job_whose_whole_batch_was_erased');
 
 -- Expiry.
 SELECT pg_temp.queue(q, q || '1 ' || q || '2'), pg_temp.take(q, q), pg_temp.acknowledge(q, q || '1 ' || q || '2')

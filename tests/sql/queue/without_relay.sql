@@ -125,7 +125,7 @@ SELECT publish('u', repeat('k', 300), 'x' || repeat('é', 300), event_type => 'l
 SELECT is((octet_length(j.key), length(text_of(j.payload)), j.payload_bytes)::text, '(256,128,601)', 'a_list_cuts_between_characters')
   FROM list_jobs('u', 'u', event_type => 'long') p, unnest(p.jobs) j;
 SELECT is(octet_length(payload), 601, 'a_description_has_the_whole_payload') FROM describe_job('u', 'u', :long);
-SELECT is(describe_job('g', 't', :long)::text, format('(%s,unknown,,,,,,,,,,,,,,)', :long), 'a_job_of_another_topic_is_unknown');
+SELECT is(describe_job('g', 't', :long)::text, format('(%s,unknown,,,,,,,,,,,,,,,)', :long), 'a_job_of_another_topic_is_unknown');
 
 -- A redrive by ID decodes only the dead letters that may match.
 SELECT results_eq($$SELECT may_be_letter_of(h, '{7,-3}')

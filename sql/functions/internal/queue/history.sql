@@ -28,7 +28,7 @@
 --
 -- Arguments: _rows  of one partition, with only the offsets whose attempts end; _outcome, _error, _result  as in the view job_attempts.
 -- Errors:    as check_result().
--- Tables:    job_history (written), partition_states (read), and as queued_jobs().
+-- Tables:    job_history (written), partition_states (read), and as queued_jobs() and erased_while_running().
 --
 -- Call it before forget_job_copies() and dead_letter_records(), and only for rows with leased_at or a result.
 CREATE OR REPLACE FUNCTION pgcursus_internal.end_attempts(
@@ -38,7 +38,7 @@ LANGUAGE plpgsql VOLATILE
 AS $$
 DECLARE
   _now   CONSTANT timestamptz := clock_timestamp();
-  _first CONSTANT queue_deliveries := _rows[1];
+  _first queue_deliveries := _rows[1];
   _count int := 0;
 BEGIN
   IF _result IS NOT NULL THEN
@@ -55,6 +55,7 @@ BEGIN
   IF _count = cardinality(_rows) THEN
     RETURN;
   END IF;
+  _first.has_copy := false;  -- the copy of an erased job is gone anyway
   INSERT INTO job_history
   SELECT _first.log_id, j.id, _first.group_id, _now, a.leased_at, j.created_at, j.record_offset, _first.partition, a.delivery_count,
          _outcome, j.key, key_label_of(j.key), j.event_type, _error, _result
@@ -62,7 +63,8 @@ BEGIN
             FROM unnest(_rows) d
            WHERE d.job_id IS NULL OR _count = 0
            GROUP BY d.leased_at, d.delivery_count, d.has_copy) a
-   CROSS JOIN LATERAL queued_jobs(_first.group_id, _first.log_id, _first.partition, a.offsets, a.has_copy) j
+   CROSS JOIN LATERAL queued_jobs(_first.group_id, _first.log_id, _first.partition,
+                                  CASE WHEN a.has_copy THEN a.offsets ELSE a.offsets - erased_while_running(_first, a.offsets) END, a.has_copy) j
    WHERE j.id IS NOT NULL
      AND (a.has_copy OR j.record_offset >= (SELECT p.earliest_offset FROM partition_states p
                                              WHERE p.log_id = _first.log_id AND p.partition = _first.partition));
