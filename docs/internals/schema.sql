@@ -1854,6 +1854,8 @@ CREATE TABLE queue_positions (
   key_floors jsonb NOT NULL DEFAULT '{}'::jsonb,
   -- The jobs whose key_state is backlog, for monitoring.
   backlog_count bigint NOT NULL DEFAULT 0,
+  -- The jobs that were not blocked when this round read them.
+  found_in_round integer NOT NULL DEFAULT 0,
   -- The jobs of one key that may be active; 1 if is_ordered. NULL: any number.
   key_limit integer,
   -- Only the first unsettled job of a key may run.

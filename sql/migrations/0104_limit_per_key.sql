@@ -23,6 +23,7 @@ COMMENT ON COLUMN pgcursus_internal.queue_changes.backlog_change IS 'To be added
 ALTER TABLE pgcursus_internal.queue_positions
   DROP COLUMN prefetched_count,
   ADD COLUMN backlog_count           bigint NOT NULL DEFAULT 0,
+  ADD COLUMN found_in_round          int NOT NULL DEFAULT 0,
   ADD COLUMN key_limit               int,
   ADD COLUMN is_ordered              boolean NOT NULL DEFAULT false,
   ADD COLUMN next_prefetched_offsets int8multirange NOT NULL DEFAULT '{}',
@@ -33,6 +34,7 @@ UPDATE pgcursus_internal.queue_positions q
                          WHERE (d.log_id, d.partition, d.group_id) = (q.log_id, q.partition, q.group_id) AND d.is_blocked AND d.is_prefetched)
  WHERE q.keyed_from IS NOT NULL;
 COMMENT ON COLUMN pgcursus_internal.queue_positions.backlog_count IS 'The jobs whose key_state is backlog, for monitoring.';
+COMMENT ON COLUMN pgcursus_internal.queue_positions.found_in_round IS 'The jobs that were not blocked when this round read them.';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.key_limit IS 'The jobs of one key that may be active; 1 if is_ordered. NULL: any number.';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.is_ordered IS 'Only the first unsettled job of a key may run.';
 COMMENT ON COLUMN pgcursus_internal.queue_positions.is_keyed IS 'There is a key_limit, and every row has an order_key.';

@@ -38,6 +38,10 @@ SELECT pg_temp.fill('small', 2, 1000), pg_temp.fill('large', 2, 100000), pg_temp
        pg_temp.fill('mixed', 2, 12000, _keys => 3), pg_temp.fill('stuck', 2, 100000), pg_temp.fill('failing', 300, 300) \g /dev/null
 SELECT cmp_ok(pg_temp.overtaking(q, n), '<', 500, 'the_other_keys_run_first_' || q)
   FROM (VALUES ('small', 1), ('large', 1), ('ordered', 1), ('wide', 50), ('mixed', 10)) AS c (q, n);
+SELECT pg_temp.fill('many', 1, 20000, _keys => 200), pg_temp.fill('more', 2, 20000, _keys => 500) \g /dev/null
+SELECT is((SELECT count(*) FROM generate_series(1, c.takes) n, pg_temp.work(q, 20 + 0 * n) k WHERE k NOT LIKE 'hot%'), 100::bigint,
+          'and_in_the_first_rounds_of_' || q || '_keys')
+  FROM (VALUES ('many', 30), ('more', 110)) AS c (q, takes);
 SELECT is((SELECT count(*) FROM take('stuck', 'stuck', 200)), 102::bigint, 'one_call_passes_the_backlog');
 SELECT is((SELECT waiting::bigint FROM queues WHERE "group" = 'stuck'), 99998::bigint, 'which_is_still_waiting');
 SELECT cmp_ok((SELECT count(*) FROM queue_deliveries JOIN topic_definitions t USING (log_id) WHERE t.name = 'stuck'), '<', 300::bigint, 'in_few_rows');

@@ -163,6 +163,7 @@ BEGIN
   _position.is_keyed := false;
   _position.key_floors := '{}';
   _position.backlog_count := 0;
+  _position.found_in_round := 0;
   _position.is_ordered := false;
   _position.next_prefetched_offsets := '{}';
   _position.next_returned_offsets := '{}';

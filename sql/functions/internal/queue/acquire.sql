@@ -10,6 +10,7 @@
 --   steps, and stores it once:
 --
 --     refresh_position()       expired leases, notes of other transactions, deleted records, a change of the limit per key
+--     widen_round()            in a keyed queue with many unread jobs
 --     lease_returned_jobs()    released, expired and redriven jobs, and those whose backoff has ended
 --     lease_prefetched_jobs()  jobs that have a row, but have never been delivered
 --     claim_next_jobs()        new jobs from the log (queue/job_records.sql)
@@ -349,6 +350,9 @@ BEGIN
     _max_count := _max_count - _withheld;
   END IF;
 
+  IF _new.is_keyed AND _max_count > 0 THEN
+    _new := widen_round(_new, _work.end_offset, _max_count);
+  END IF;
   WHILE _max_count > 0 LOOP  -- once, unless the queue is keyed
     IF NOT isempty(_new.returned_offsets) OR lower(_new.backoff_ends) <= clock_timestamp() THEN
       FOR offsets, delivery_count, has_copy, byte_count, room IN

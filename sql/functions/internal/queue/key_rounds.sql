@@ -9,8 +9,8 @@
 --
 -- Design
 --   Jobs are delivered in rounds. A round has the jobs that were not blocked when it began, in the order of their offsets. A job
---   that is unblocked later goes into the bounds of the next round. start_round() also reads a limited part of the log ahead, so
---   the search advances with every round, whatever the workers do.
+--   that is unblocked later goes into the bounds of the next round. Each round reads a limited part of the log ahead, so the search
+--   advances whatever the workers do. A round of many keys is long, so each of its deliveries also does; see widen_round().
 --
 --   Consecutive blocked jobs of one key share a row, from which mark_blocked_jobs() splits the first. Passing a backlog therefore
 --   costs little more than reading its keys. Backlogs that are interleaved need a row for each job.
@@ -23,39 +23,43 @@
 --
 -- Arguments: _position  the queue's position; _end  as in partition_work.
 -- Returns:   the new position, which the caller must store.
--- Tables:    as claim_next_jobs() and prefetch_keyed_jobs().
+-- Tables:    as read_ahead().
 --
 -- The caller holds lock_queue_partition().
 CREATE OR REPLACE FUNCTION pgcursus_internal.start_round(_position pgcursus_internal.queue_positions, _end bigint)
 RETURNS pgcursus_internal.queue_positions
 LANGUAGE plpgsql VOLATILE
 AS $$
-DECLARE
-  _chunk_bytes CONSTANT int := 268435456;  -- of the records, of which only the keys are read
-  _chunk_cost  CONSTANT int := 20;         -- in rows, so that a round passes up to 50,000 jobs of one key
-  _budget      int := round_rows();
-  _seen        record;
-  _prefetched  record;
 BEGIN
   _position.prefetched_offsets := _position.prefetched_offsets + _position.next_prefetched_offsets;
   _position.returned_offsets := _position.returned_offsets + _position.next_returned_offsets;
   _position.next_prefetched_offsets := '{}';
   _position.next_returned_offsets := '{}';
-  WHILE _position.next_offset < _end AND _budget > 0 LOOP
-    _seen := claim_next_jobs(_position.group_id, _position.log_id, _position.partition, _position.next_offset, _end, round_rows(), _chunk_bytes);
-    EXIT WHEN _seen.next_offset <= _position.next_offset;  -- an open transaction or cancellation is in the way
-    _prefetched := prefetch_keyed_jobs(_position, _seen.offsets);
-    _position.next_offset := _seen.next_offset;
-    _position.prefetched_offsets := _position.prefetched_offsets + _prefetched.active;
-    _position.backlog_count := _position.backlog_count + count_offsets(_seen.offsets - _prefetched.active);
-    _position.widest_row := greatest(_position.widest_row, _prefetched.widest_row);
-    _budget := _budget - _prefetched.row_count - _chunk_cost;
-  END LOOP;
-  RETURN _position;
+  _position.found_in_round := 0;
+  RETURN read_ahead(_position, _end, round_rows());
 END
 $$;
 
--- round_rows: the number of jobs that start_round() reads at a time, and of new rows after which it stops.
+-- widen_round: adds jobs from the log to the current round, before a delivery of _max_count jobs.
+--
+-- Arguments, result, tables and lock: as start_round().
+--
+-- The last part of the log is left to the next round, so that a stream of new keys cannot keep this one from ending.
+CREATE OR REPLACE FUNCTION pgcursus_internal.widen_round(_position pgcursus_internal.queue_positions, _end bigint, _max_count bigint)
+RETURNS pgcursus_internal.queue_positions
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _rows_per_job CONSTANT int := 100;
+BEGIN
+  IF _end - _position.next_offset < round_rows() OR _position.found_in_round >= keyed_step_jobs() THEN
+    RETURN _position;
+  END IF;
+  RETURN read_ahead(_position, _end, least(_rows_per_job * _max_count, keyed_step_jobs())::int);
+END
+$$;
+
+-- round_rows: the number of jobs that read_ahead() reads at a time, and the budget of start_round().
 CREATE OR REPLACE FUNCTION pgcursus_internal.round_rows()
 RETURNS int
 LANGUAGE sql IMMUTABLE
@@ -89,6 +93,35 @@ RETURNS int8multirange
 LANGUAGE sql IMMUTABLE
 AS $$
   SELECT int8multirange(int8range(lower(_offsets), lower(_offsets) + 1))
+$$;
+
+-- read_ahead (private): prefetches jobs, round_rows() at a time, until that has cost about _budget rows.
+--
+-- Returns:   the new position.
+-- Tables:    as claim_next_jobs() and prefetch_keyed_jobs().
+CREATE OR REPLACE FUNCTION pgcursus_internal.read_ahead(_position pgcursus_internal.queue_positions, _end bigint, _budget int)
+RETURNS pgcursus_internal.queue_positions
+LANGUAGE plpgsql VOLATILE
+AS $$
+DECLARE
+  _chunk_bytes CONSTANT int := 268435456;  -- of the records, of which only the keys are read
+  _chunk_cost  CONSTANT int := 20;         -- in rows, so that a round passes up to 50,000 jobs of one key
+  _seen        record;
+  _prefetched  record;
+BEGIN
+  WHILE _position.next_offset < _end AND _budget > 0 LOOP
+    _seen := claim_next_jobs(_position.group_id, _position.log_id, _position.partition, _position.next_offset, _end, round_rows(), _chunk_bytes);
+    EXIT WHEN _seen.next_offset <= _position.next_offset;  -- an open transaction or cancellation is in the way
+    _prefetched := prefetch_keyed_jobs(_position, _seen.offsets);
+    _position.next_offset := _seen.next_offset;
+    _position.prefetched_offsets := _position.prefetched_offsets + _prefetched.active;
+    _position.found_in_round := _position.found_in_round + count_offsets(_prefetched.active);
+    _position.backlog_count := _position.backlog_count + count_offsets(_seen.offsets - _prefetched.active);
+    _position.widest_row := greatest(_position.widest_row, _prefetched.widest_row);
+    _budget := _budget - _prefetched.row_count - _chunk_cost;
+  END LOOP;
+  RETURN _position;
+END
 $$;
 
 -- prefetch_keyed_jobs (private): gives some new jobs their rows of queue_deliveries, with their order keys and marks.
