@@ -283,8 +283,8 @@ static const struct {
     /* Check storage_over_limit (error): Publishes are rejected, because `max_storage_bytes` is
      * exceeded. */
     {"storage_over_limit", storage_is_over_limit, SEVERITY_ERROR, "Storage: {}.",
-     "Delete topics, records, buckets or objects, shorten retention, or raise max_storage_bytes. "
-     "Publishing resumes automatically."},
+     "Delete topics, records, buckets or objects, shorten retention or a queue's history, or raise "
+     "max_storage_bytes. Publishing resumes automatically."},
     /* Check waiting_for_standby (error): Publishes are waiting for a synchronous standby. */
     {"waiting_for_standby", standby_is_missing, SEVERITY_ERROR,
      "Publishes with acks=all are waiting for a missing synchronous standby.",

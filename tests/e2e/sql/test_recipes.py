@@ -133,7 +133,7 @@ class FanIn:
         """Works on the final job without waiting for its delay, and returns its status."""
         self.db("SELECT pgcursus.run_job_now('adders', 'sums', $1)", self.id)
         [job] = wait_until(lambda: self.db.take("adders", "sums"), what="the final job")
-        if not self.db(self.check, job.receipt, job.payload.decode()):
+        if not self.db(self.check, job.receipt, job.payload):
             self.db.acknowledge(job)
         return self.db.status("adders", "sums", self.id)
 

@@ -96,7 +96,7 @@ BEGIN
     IF _percent = 100 OR _used > _limit::numeric * _percent / 100 THEN
       RAISE EXCEPTION USING ERRCODE = 'configuration_limit_exceeded',
         MESSAGE = format('storage limit exceeded: %s bytes are in use, and max_storage_bytes is %s', _used, _limit),
-        HINT = 'Delete topics, records, buckets or objects, shorten retention, or raise max_storage_bytes.';
+        HINT = 'Delete topics, records, buckets or objects, shorten retention or a queue''s history, or raise max_storage_bytes.';
     END IF;
   END IF;
 END
