@@ -175,8 +175,8 @@ class Queue:
             found = {SETTLED[job.state]}
             if job.has_old_letter and job.state is not State.CANCELLED:
                 found.add("dead")
-            if job.state is State.SKIPPED and job.history and job.history[-1][1] == ("completed",):
-                found.add("completed")  # it was rewound, and then skipped
+            if job.state is State.SKIPPED and any(outcomes == ("completed",) for _, outcomes in job.history):
+                found.add("completed")  # it was rewound, and then skipped; the clock decides which attempt is the last
             return found
         due = "retrying" if job.attempts else "waiting"
         before = {State.LEASED: "running", State.BACKOFF: "retrying"}.get(job.state, "scheduled")

@@ -663,7 +663,10 @@ class Driver:
         assert stored.keys() <= self.queue.jobs.keys()
         for job in self.queue.jobs.values():
             rows, unmatched = stored[job.id], [tuple(row[1:3]) for row in stored[job.id]]
-            for attempt, outcomes in sorted(job.history, key=lambda ended: len(ended[1])):
+            history = job.history
+            if job.state is State.READY and len(rows) < len(history) and "expired" in history[-1][1]:
+                history = history[:-1]  # a lease that expired before its member left may wait for the next delivery
+            for attempt, outcomes in sorted(history, key=lambda ended: len(ended[1])):
                 matches = [(attempt, outcome) for outcome in outcomes if (attempt, outcome) in unmatched]
                 assert matches, f"the history has {rows} for {job}"
                 unmatched.remove(matches[0])

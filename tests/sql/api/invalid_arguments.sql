@@ -12,7 +12,7 @@ CREATE FUNCTION public.handle(log_record) RETURNS void LANGUAGE sql AS '';
 \o /dev/null
 SELECT set_test_database(), pgcursus.create_topic('t', 1, '{"event_sourcing": true}'), create_bucket('b'), create_object_store('s');
 SELECT pgcursus.create_topic('plain', 1), grant_connector_sink('sink'), create_connector('n', :'connector'), object_put('s', 'n', 'v');
-SELECT configure_queue('g', topic => 't', lease => '1 hour'), publish_now('t', 'k', 'v');
+SELECT configure_queue('g', topic => 't', lease => '1 hour', history => '1 day'), publish_now('t', 'k', 'v');
 SELECT schedule('n', 't', '@daily'), set_user('old', '{}', pg_temp.credential(256, 1), NULL), add_acl_entry('topic', 'other', 'User:a', 'read');
 \o
 
@@ -31,7 +31,7 @@ CREATE TEMP TABLE valid_values (name, value) AS VALUES
   ('upload', object_begin('s', 'n')::text), ('resource_type', 'topic'), ('resource_name', 'other'), ('principal', 'User:a'),
   ('drop_user.principal', 'old'), ('operation', 'read'), ('permissions', '{}'), ('scram_sha256', pg_temp.credential(256, 1)), ('scram_sha512', NULL),
   ('append_stream_batch.event_types', '{e}'), ('version', '0'), ('erase.topic', 'plain'),
-  ('action', 'retry'), ('change_jobs.event_type', NULL),
+  ('action', 'retry'), ('change_jobs.event_type', NULL), ('result', '1'),
   ('groups', '{g}'), ('topics', '{t}'), ('client_id', ''), ('rates', '{"request_rate": 1}'), ('enforces', 'true'), ('retention', '1 day');
 
 -- Every argument is also tried with NULL. The long text cannot be compressed into an index entry.

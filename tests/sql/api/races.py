@@ -277,6 +277,12 @@ SCENES = {
         ],
         rivals=["SELECT reject('$2')", RESET_OFFSET, *QUEUE_WRITERS],
     ),
+    "a_history": Scene(
+        setup=f"""{QUEUE}; SELECT configure_queue('$name', history => '1 day'); {APPEND}; {APPEND}; {APPEND};
+                  SELECT min(receipt), max(receipt) FROM take('$name', '$name', 2)""",
+        calls=["SELECT acknowledge('$1', result => '1')"],
+        rivals=["SELECT reject('$2')", RESET_OFFSET, *QUEUE_WRITERS],
+    ),
     "a_dead_letter_partition": Scene(
         setup=f"{QUEUE}, create_topic('$name.dlq', 1); {APPEND}; SELECT receipt FROM take('$name', '$name')",
         # Any session can forge the setting with which a broker appends dead letters directly.

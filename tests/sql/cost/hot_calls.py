@@ -159,10 +159,12 @@ APPLICATION_CALLS = {
         "acknowledge('$1', result => '1')", "CALL add_job('keyed'); SELECT receipt FROM take('keyed', 'keyed')"
     ),
     "view_job_attempts_by_id": Call(
-        "* FROM job_attempts WHERE topic = 'keyed' AND id = $1",
+        "* FROM job_attempts WHERE topic = 'keyed' AND \"group\" = 'keyed' AND id = $1",
         "CALL add_job('keyed'); SELECT id, acknowledge(receipt) FROM take('keyed', 'keyed')",
     ),
-    "view_job_attempts_by_key": Call("* FROM job_attempts WHERE topic = 'keyed' AND key_text = 'dead'"),
+    "view_job_attempts_by_key": Call(
+        "* FROM job_attempts WHERE topic = 'keyed' AND \"group\" = 'keyed' AND key_text = 'dead'"
+    ),
     "view_brokers": Call("count(*) FROM brokers"),
     # It skips the 1,200 delivered records, but not the 480 cancelled ones whose time is still to come.
     "view_delayed": Call("* FROM delayed WHERE topic = 'plain'", dead_pages=20),
