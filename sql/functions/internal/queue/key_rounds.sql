@@ -52,7 +52,7 @@ AS $$
 DECLARE
   _rows_per_job CONSTANT int := 100;
 BEGIN
-  IF _end - _position.next_offset < round_rows() OR _position.found_in_round >= keyed_step_jobs() THEN
+  IF _end - _position.next_offset < round_rows() THEN
     RETURN _position;
   END IF;
   RETURN read_ahead(_position, _end, least(_rows_per_job * _max_count, keyed_step_jobs())::int);
@@ -106,10 +106,11 @@ AS $$
 DECLARE
   _chunk_bytes CONSTANT int := 268435456;  -- of the records, of which only the keys are read
   _chunk_cost  CONSTANT int := 20;         -- in rows, so that a round passes up to 50,000 jobs of one key
+  _max_found   CONSTANT int := 2000;       -- in a round; more keys than that run in the order of the log
   _seen        record;
   _prefetched  record;
 BEGIN
-  WHILE _position.next_offset < _end AND _budget > 0 LOOP
+  WHILE _position.next_offset < _end AND _budget > 0 AND _position.found_in_round < _max_found LOOP
     _seen := claim_next_jobs(_position.group_id, _position.log_id, _position.partition, _position.next_offset, _end, round_rows(), _chunk_bytes);
     EXIT WHEN _seen.next_offset <= _position.next_offset;  -- an open transaction or cancellation is in the way
     _prefetched := prefetch_keyed_jobs(_position, _seen.offsets);
