@@ -116,7 +116,7 @@ BEGIN
     _prefetched := prefetch_keyed_jobs(_position, _seen.offsets);
     _position.next_offset := _seen.next_offset;
     _position.prefetched_offsets := _position.prefetched_offsets + _prefetched.active;
-    _position.found_in_round := _position.found_in_round + count_offsets(_prefetched.active);
+    _position.found_in_round := _position.found_in_round + count_offsets(_prefetched.active)::int;
     _position.backlog_count := _position.backlog_count + count_offsets(_seen.offsets - _prefetched.active);
     _position.widest_row := greatest(_position.widest_row, _prefetched.widest_row);
     _budget := _budget - _prefetched.row_count - _chunk_cost;
